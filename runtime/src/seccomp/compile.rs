@@ -8,7 +8,7 @@ use oci_spec::runtime::{Arch, LinuxSeccomp, LinuxSeccompAction, LinuxSyscall};
 use super::SeccompError;
 use super::bpf::{self, IF_AT_LEAST, IF_EQUAL};
 use super::rule::{CallAction, Condition};
-use super::table::{Call, Column};
+use super::table::{self, Abi};
 
 /// The audit architecture of x86-64: one of the `AUDIT_ARCH_*` values of `linux/audit.h`.
 pub(super) const AUDIT_X86_64: u32 = 0xc000_003e;
@@ -27,14 +27,14 @@ pub(super) fn compile_for(
     native: Arch,
     profile: &LinuxSeccomp,
 ) -> Result<Vec<sock_filter>, SeccompError> {
-    let columns = columns(native, profile);
+    let abis = abis(native, profile);
     let rules = rules(profile)?;
     let mut program = vec![bpf::load(bpf::ARCHITECTURE)];
     let mut otherwise = vec![bpf::action(UNKNOWN_ARCHITECTURE)];
     // The native architecture is compared first.
-    for (audit, columns) in groups(&columns).into_iter().rev() {
+    for (audit, abis) in groups(&abis).into_iter().rev() {
         let mut judge = vec![bpf::load(bpf::NUMBER)];
-        let ranges = ranges(profile, &rules, audit, &columns)?;
+        let ranges = ranges(profile, &rules, audit, &abis)?;
         judge.extend(tree(&ranges));
         otherwise = bpf::branch(IF_EQUAL, audit, judge, otherwise);
     }
@@ -85,49 +85,47 @@ pub(super) fn native() -> Arch {
 }
 
 /// The architectures that apply, the machine's own first.
-fn columns(native: Arch, profile: &LinuxSeccomp) -> Vec<Column> {
-    let column = |arch: Arch| match arch {
-        Arch::ScmpArchNative => column_of(native),
-        other => column_of(other),
+fn abis(native: Arch, profile: &LinuxSeccomp) -> Vec<Abi> {
+    let abi = |arch: Arch| match arch {
+        Arch::ScmpArchNative => abi_of(native),
+        other => abi_of(other),
     };
-    let family = |column: Column| matches!(column, Column::X86_64 | Column::X86 | Column::X32);
-    let own = column(native).unwrap_or(Column::X86_64);
-    let mut columns = vec![own];
+    let family = |abi: Abi| matches!(abi, Abi::X86_64 | Abi::X86 | Abi::X32);
+    let own = abi(native).unwrap_or(Abi::X86_64);
+    let mut abis = vec![own];
     for arch in profile.architectures().iter().flatten() {
-        match column(*arch) {
-            Some(column) if !columns.contains(&column) && family(column) == family(own) => {
-                columns.push(column)
-            }
+        match abi(*arch) {
+            Some(abi) if !abis.contains(&abi) && family(abi) == family(own) => abis.push(abi),
             _ => {}
         }
     }
-    columns
+    abis
 }
 
-fn column_of(arch: Arch) -> Option<Column> {
+fn abi_of(arch: Arch) -> Option<Abi> {
     match arch {
-        Arch::ScmpArchX86_64 => Some(Column::X86_64),
-        Arch::ScmpArchX86 => Some(Column::X86),
-        Arch::ScmpArchX32 => Some(Column::X32),
-        Arch::ScmpArchAarch64 => Some(Column::Aarch64),
-        Arch::ScmpArchArm => Some(Column::Arm),
+        Arch::ScmpArchX86_64 => Some(Abi::X86_64),
+        Arch::ScmpArchX86 => Some(Abi::X86),
+        Arch::ScmpArchX32 => Some(Abi::X32),
+        Arch::ScmpArchAarch64 => Some(Abi::Aarch64),
+        Arch::ScmpArchArm => Some(Abi::Arm),
         _ => None,
     }
 }
 
 /// Groups the architectures by their AUDIT_ARCH value: x32 shares that of 64-bit x86.
-fn groups(columns: &[Column]) -> Vec<(u32, Vec<Column>)> {
-    let mut groups: Vec<(u32, Vec<Column>)> = Vec::new();
-    for column in columns {
-        let audit = match column {
-            Column::X86_64 | Column::X32 => AUDIT_X86_64,
-            Column::X86 => AUDIT_I386,
-            Column::Aarch64 => AUDIT_AARCH64,
-            Column::Arm => AUDIT_ARM,
+fn groups(abis: &[Abi]) -> Vec<(u32, Vec<Abi>)> {
+    let mut groups: Vec<(u32, Vec<Abi>)> = Vec::new();
+    for abi in abis {
+        let audit = match abi {
+            Abi::X86_64 | Abi::X32 => AUDIT_X86_64,
+            Abi::X86 => AUDIT_I386,
+            Abi::Aarch64 => AUDIT_AARCH64,
+            Abi::Arm => AUDIT_ARM,
         };
         match groups.iter_mut().find(|group| group.0 == audit) {
-            Some(group) => group.1.push(*column),
-            None => groups.push((audit, vec![*column])),
+            Some(group) => group.1.push(*abi),
+            None => groups.push((audit, vec![*abi])),
         }
     }
     groups
@@ -136,9 +134,9 @@ fn groups(columns: &[Column]) -> Vec<(u32, Vec<Column>)> {
 /// The action for each range of numbers, given by its first number, in ascending order from 0.
 fn ranges(
     profile: &LinuxSeccomp,
-    rules: &[Rule],
+    rules: &[Rule<'_>],
     audit: u32,
-    columns: &[Column],
+    abis: &[Abi],
 ) -> Result<Vec<(u32, CallAction)>, SeccompError> {
     let default = action(
         profile.default_action(),
@@ -147,18 +145,18 @@ fn ranges(
     )?;
     let newer = unknown(profile, default);
     let mut marks: BTreeMap<u32, CallAction> = BTreeMap::from([(0, CallAction::Always(default))]);
-    if audit == AUDIT_X86_64 && !columns.contains(&Column::X32) {
+    if audit == AUDIT_X86_64 && !abis.contains(&Abi::X32) {
         marks.insert(X32_BIT, CallAction::Always(UNKNOWN_ARCHITECTURE));
     }
     // A tracer that suppresses a call sets its number to -1.
     marks.insert(u32::MAX, CallAction::Always(default));
-    for column in columns {
-        let base = if *column == Column::X32 { X32_BIT } else { 0 };
+    for abi in abis {
+        let base = if *abi == Abi::X32 { X32_BIT } else { 0 };
         if base != 0 {
             marks.insert(base, CallAction::Always(default));
         }
-        let calls = calls(rules, *column, default);
-        if let Some(last) = last_number(rules, *column) {
+        let calls = calls(rules, *abi, default);
+        if let Some(last) = last_number(rules, *abi) {
             marks
                 .entry(base + last + 1)
                 .or_insert(CallAction::Always(newer));
@@ -193,49 +191,46 @@ fn unknown(profile: &LinuxSeccomp, default: u32) -> u32 {
     }
 }
 
-/// A rule of a profile, with its names looked up once for all architectures.
-struct Rule {
-    calls: Vec<Call>,
+/// A rule of a profile, with its conditions checked once for all architectures.
+struct Rule<'a> {
+    names: &'a [String],
     cases: Vec<Vec<Condition>>,
     action: u32,
 }
 
-impl Rule {
-    fn numbers(&self, column: Column) -> impl Iterator<Item = u32> {
-        self.calls
+impl Rule<'_> {
+    fn numbers(&self, abi: Abi) -> impl Iterator<Item = u32> {
+        self.names
             .iter()
-            .filter_map(move |call| call.number(column))
+            .filter_map(move |name| table::number(name, abi))
     }
 }
 
-fn rules(profile: &LinuxSeccomp) -> Result<Vec<Rule>, SeccompError> {
-    let rule = |rule: &LinuxSyscall| {
+fn rules(profile: &LinuxSeccomp) -> Result<Vec<Rule<'_>>, SeccompError> {
+    let mut rules = Vec::new();
+    for rule in profile.syscalls().iter().flatten() {
         let first = rule.names().first().map_or("no call", String::as_str);
-        Ok(Rule {
-            calls: rule
-                .names()
-                .iter()
-                .filter_map(|name| Call::named(name))
-                .collect(),
+        rules.push(Rule {
+            names: rule.names(),
             action: action(rule.action(), rule.errno_ret(), first)?,
             cases: cases(rule, first)?,
-        })
-    };
-    profile.syscalls().iter().flatten().map(rule).collect()
+        });
+    }
+    Ok(rules)
 }
 
 /// The highest number that the profile names, even if its action is the default.
-fn last_number(rules: &[Rule], column: Column) -> Option<u32> {
-    let numbers = rules.iter().flat_map(|rule| rule.numbers(column));
+fn last_number(rules: &[Rule<'_>], abi: Abi) -> Option<u32> {
+    let numbers = rules.iter().flat_map(|rule| rule.numbers(abi));
     // Calls that are private to an architecture have much higher numbers.
     numbers.filter(|number| *number < 0xf0000).max()
 }
 
 /// The actions of the profile's rules by number.
-fn calls(rules: &[Rule], column: Column, default: u32) -> BTreeMap<u32, CallAction> {
+fn calls(rules: &[Rule<'_>], abi: Abi, default: u32) -> BTreeMap<u32, CallAction> {
     let mut calls: BTreeMap<u32, CallAction> = BTreeMap::new();
     for rule in rules.iter().filter(|rule| rule.action != default) {
-        for number in rule.numbers(column) {
+        for number in rule.numbers(abi) {
             let call_action = calls
                 .entry(number)
                 .or_insert(CallAction::Cases(Vec::new(), default));

@@ -7,7 +7,7 @@ use oci_spec::runtime::{
 use proptest::prelude::*;
 
 use super::compile::{AUDIT_AARCH64, AUDIT_ARM, AUDIT_I386, AUDIT_X86_64, action, compile_for};
-use super::table::{self, Column};
+use super::table::{self, Abi};
 use super::{bpf, compile, docker_default, flags};
 
 const ALLOW: u32 = libc::SECCOMP_RET_ALLOW;
@@ -94,22 +94,21 @@ fn errors_are_reported() {
 fn the_docker_profile_allows_and_refuses() {
     let bare = docker_default(&HashSet::new());
     let admin = docker_default(&HashSet::from([Capability::SysAdmin, Capability::SysTime]));
-    let check =
-        |profile: &LinuxSeccomp, column: Column, call: &str, args: [u64; 2], expected: u32| {
-            let program = compile_for(Arch::ScmpArchX86_64, profile).unwrap();
-            let (audit, base) = match column {
-                Column::X86 => (AUDIT_I386, 0),
-                Column::X32 => (AUDIT_X86_64, 0x4000_0000),
-                _ => (AUDIT_X86_64, 0),
-            };
-            let number = base + table::number(call, column).unwrap();
-            let seen = bpf::run(&program, audit, number, [args[0], args[1], 0, 0, 0, 0]);
-            assert_eq!(seen, expected, "{call} {args:x?} on {column:?}");
+    let check = |profile: &LinuxSeccomp, abi: Abi, call: &str, args: [u64; 2], expected: u32| {
+        let program = compile_for(Arch::ScmpArchX86_64, profile).unwrap();
+        let (audit, base) = match abi {
+            Abi::X86 => (AUDIT_I386, 0),
+            Abi::X32 => (AUDIT_X86_64, 0x4000_0000),
+            _ => (AUDIT_X86_64, 0),
         };
-    let x = Column::X86_64;
+        let number = base + table::number(call, abi).unwrap();
+        let seen = bpf::run(&program, audit, number, [args[0], args[1], 0, 0, 0, 0]);
+        assert_eq!(seen, expected, "{call} {args:x?} on {abi:?}");
+    };
+    let x = Abi::X86_64;
     check(&bare, x, "read", [0; 2], ALLOW);
-    check(&bare, Column::X86, "read", [0; 2], ALLOW);
-    check(&bare, Column::X32, "read", [0; 2], ALLOW);
+    check(&bare, Abi::X86, "read", [0; 2], ALLOW);
+    check(&bare, Abi::X32, "read", [0; 2], ALLOW);
     check(&bare, x, "mount", [0; 2], errno(1));
     check(&admin, x, "mount", [0; 2], ALLOW);
     check(&bare, x, "ptrace", [0; 2], ALLOW);
@@ -170,13 +169,13 @@ fn flags_are_read_from_the_profile() {
 }
 
 /// Applies the profile rule by rule.
-fn naive(profile: &LinuxSeccomp, column: Column, number: u32, args: [u64; 6]) -> u32 {
+fn naive(profile: &LinuxSeccomp, abi: Abi, number: u32, args: [u64; 6]) -> u32 {
     let default = action(profile.default_action(), profile.default_errno_ret(), "").unwrap();
     let rules = profile.syscalls().as_deref().unwrap_or_default();
     let about = |rule: &&LinuxSyscall| {
         rule.names()
             .iter()
-            .any(|name| table::number(name, column) == Some(number))
+            .any(|name| table::number(name, abi) == Some(number))
     };
     let of = |rule: &LinuxSyscall| action(rule.action(), rule.errno_ret(), "").unwrap();
     let rules_here: Vec<_> = rules
@@ -204,7 +203,7 @@ fn naive(profile: &LinuxSeccomp, column: Column, number: u32, args: [u64; 6]) ->
     let named = rules
         .iter()
         .flat_map(|rule| rule.names())
-        .filter_map(|name| table::number(name, column));
+        .filter_map(|name| table::number(name, abi));
     match named.max() {
         Some(last) if number > last && profile.default_action() != Action::ScmpActAllow => {
             errno(libc::ENOSYS)
@@ -306,11 +305,11 @@ proptest! {
         profile.set_architectures(Some(vec![Arch::ScmpArchX86_64, Arch::ScmpArchX86, Arch::ScmpArchX32]));
         profile.set_syscalls(Some(rules));
         let program = compile_for(Arch::ScmpArchX86_64, &profile).unwrap();
-        for (column, audit, base) in [(Column::X86_64, AUDIT_X86_64, 0), (Column::X86, AUDIT_I386, 0), (Column::X32, AUDIT_X86_64, 0x4000_0000)] {
-            let named = NAMES.iter().filter_map(|name| table::number(name, column)).map(|number| (number, 1, 2, 1 << 32));
+        for (abi, audit, base) in [(Abi::X86_64, AUDIT_X86_64, 0), (Abi::X86, AUDIT_I386, 0), (Abi::X32, AUDIT_X86_64, 0x4000_0000)] {
+            let named = NAMES.iter().filter_map(|name| table::number(name, abi)).map(|number| (number, 1, 2, 1 << 32));
             for (number, a, b, c) in named.chain(probes.iter().copied()) {
                 let args = [a, b, c, 0, 0, 0];
-                prop_assert_eq!(bpf::run(&program, audit, base + number, args), naive(&profile, column, number, args));
+                prop_assert_eq!(bpf::run(&program, audit, base + number, args), naive(&profile, abi, number, args));
             }
         }
         prop_assert!(compile_for(Arch::ScmpArchAarch64, &profile).is_ok());
@@ -322,9 +321,9 @@ proptest! {
             let profile = docker_default(&capabilities);
             let program = compile_for(Arch::ScmpArchX86_64, &profile).unwrap();
             let args = [a, b, 0, 0, 0, 0];
-            prop_assert_eq!(bpf::run(&program, AUDIT_X86_64, number, args), naive(&profile, Column::X86_64, number, args));
+            prop_assert_eq!(bpf::run(&program, AUDIT_X86_64, number, args), naive(&profile, Abi::X86_64, number, args));
             let arm = compile_for(Arch::ScmpArchAarch64, &profile).unwrap();
-            prop_assert_eq!(bpf::run(&arm, AUDIT_AARCH64, number, args), naive(&profile, Column::Aarch64, number, args));
+            prop_assert_eq!(bpf::run(&arm, AUDIT_AARCH64, number, args), naive(&profile, Abi::Aarch64, number, args));
         }
     }
 }
