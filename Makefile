@@ -83,7 +83,7 @@ demo-packages: build-packages
 
 test-packages: build-packages
 	@reason=$$(tests/setup/needs privileges) || { echo "These tests can't run, because $$reason"; exit 1; }
-	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio tmux bind9-dnsutils
+	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio python3-seccomp tmux bind9-dnsutils
 	@command -v node >/dev/null || tests/setup/packages 'the tests' nodejs
 
 # What the tests beyond `make test` share. The few that need more get it when they first run, except those of the ingress, which

@@ -1,3 +1,5 @@
+mod libseccomp;
+
 use std::collections::HashSet;
 
 use oci_spec::runtime::{
