@@ -52,7 +52,6 @@ pub use host::{
     WatchAction, WatchRule, built_image,
 };
 pub use request::{Request, Source, Unresolved};
-pub use spec::suggest::edits;
 pub use template::Variable;
 
 use error::{Fault, Result as Outcome};

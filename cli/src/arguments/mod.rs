@@ -219,7 +219,7 @@ fn did_you_mean(typed: &str, known: impl Iterator<Item = String>) -> String {
     } else {
         2
     };
-    let near = known.map(|word| (::compose::edits(typed, &word), word));
+    let near = known.map(|word| (strsim::osa_distance(typed, &word), word));
     match near.filter(|(distance, _)| *distance <= most).min() {
         Some((_, word)) => format!(" (did you mean {word}?)"),
         None => String::new(),
