@@ -76,9 +76,8 @@ pub(super) fn is_transient(status: u16) -> bool {
 
 /// A random number between 0 and 1, so that many clients don't retry at the same moment.
 pub(crate) fn jitter() -> f64 {
-    use std::hash::{BuildHasher, Hasher};
-    let random = std::hash::RandomState::new().build_hasher().finish();
-    f64::from(u32::try_from(random >> 32).unwrap_or(0)) / f64::from(u32::MAX)
+    // A retry without jitter is better than none.
+    getrandom::u32().map_or(0.5, |random| f64::from(random) / f64::from(u32::MAX))
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! Names and numbers that are derived or checked: pure, except for the random ones.
 
-use std::fs::File;
-use std::io::Read;
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv6Net;
@@ -156,10 +154,7 @@ fn random_hex<const BYTES: usize>() -> Result<String> {
 
 fn random<const BYTES: usize>() -> Result<[u8; BYTES]> {
     let mut bytes = [0; BYTES];
-    let path = "/dev/urandom";
-    File::open(path)
-        .and_then(|mut file| file.read_exact(&mut bytes))
-        .map_err(Error::system("read", path))?;
+    getrandom::fill(&mut bytes).map_err(Error::system("read", "random bytes"))?;
     Ok(bytes)
 }
 

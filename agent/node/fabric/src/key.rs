@@ -6,7 +6,6 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
 use sys::files::{Draft, Durable};
 use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
@@ -57,9 +56,7 @@ impl PrivateKey {
 /// Writes a new key, unless another caller was faster.
 fn create(file: &Path) -> io::Result<()> {
     let mut bytes = [0; 32];
-    SystemRandom::new()
-        .fill(&mut bytes)
-        .map_err(|_| io::Error::other("the system has no random numbers"))?;
+    getrandom::fill(&mut bytes)?;
     if let Some(directory) = file.parent() {
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700).create(directory)?;

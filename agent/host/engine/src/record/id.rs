@@ -1,7 +1,6 @@
 //! Ids and made-up names.
 
-use std::fs::File;
-use std::io::Read;
+use std::io;
 
 use spec::ParseError;
 
@@ -58,9 +57,9 @@ pub(crate) fn check_name(name: &str) -> Result<&str, ParseError> {
 
 pub(crate) fn random<const N: usize>() -> Result<[u8; N]> {
     let mut bytes = [0; N];
-    File::open("/dev/urandom")
-        .and_then(|mut file| file.read_exact(&mut bytes))
-        .map_err(Error::io("read", "/dev/urandom"))?;
+    getrandom::fill(&mut bytes)
+        .map_err(io::Error::from)
+        .map_err(Error::io("read", "random bytes"))?;
     Ok(bytes)
 }
 
