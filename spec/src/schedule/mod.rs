@@ -1,7 +1,15 @@
 //! Schedules of jobs and backups: the five fields of cron(5), in UTC or in a named time zone.
+//!
+//! `croner` searches the calendar. This module checks the fields, so that an error names the wrong
+//! one, and decides what happens when summer time begins or ends.
 
+mod wall_clock;
+
+use croner::Cron;
+use croner::parser::CronParser;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 
+use self::wall_clock::WallClock;
 use crate::Timestamp;
 
 /// A schedule that can't be read, or is never due.
@@ -22,6 +30,9 @@ pub enum ScheduleError {
     /// The name of a field, its invalid part, and what is wrong with that.
     #[error("{0} `{1}`: {2}")]
     Field(String, String, String),
+    /// `croner` has refused fields that passed our checks.
+    #[error(transparent)]
+    Pattern(#[from] croner::CronError),
 }
 
 #[cfg(test)]
@@ -30,10 +41,6 @@ mod tests;
 const MINUTE_MS: i64 = 60_000;
 /// The most that a time zone changes its clocks for summer time.
 const MAX_SHIFT_MS: i64 = 120 * MINUTE_MS;
-const DAY_MINUTES: i64 = 24 * 60;
-/// How far to search for the next run. The longest gap is 40 years, for 29 February on a given day
-/// of the week.
-const MAX_SEARCH_DAYS: i64 = 50 * 366;
 
 const MONTHS: &[&str] = &[
     "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec",
@@ -50,24 +57,8 @@ const DAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 /// the schedule has every hour.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    minutes: Set,
-    hours: Set,
-    days_of_month: Set,
-    months: Set,
-    days_of_week: Set,
-    /// Whether one of the two days is enough.
-    either_day: bool,
+    cron: Cron,
     zone: Option<TimeZone>,
-}
-
-/// Numbers from 0 to 63.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Set(u64);
-
-impl Set {
-    fn has(self, number: i64) -> bool {
-        self.0 >> number & 1 == 1
-    }
 }
 
 impl Schedule {
@@ -97,18 +88,22 @@ impl Schedule {
         let &[minute, hour, day_of_month, month, day_of_week] = fields.as_slice() else {
             return Err(ScheduleError::FieldCount(fields.len()));
         };
-        Ok(Schedule {
-            minutes: field("minute", minute, 0, 59, &[])?,
-            hours: field("hour", hour, 0, 23, &[])?,
-            days_of_month: field("day of month", day_of_month, 1, 31, &[])?,
-            months: field("month", month, 1, 12, MONTHS)?,
-            days_of_week: sunday_is_0(field("day of week", day_of_week, 0, 7, DAYS)?),
-            either_day: !day_of_month.contains('*') && !day_of_week.contains('*'),
-            zone,
-        })
+
+        let lists = [
+            field("minute", minute, 0, 59, &[])?,
+            field("hour", hour, 0, 23, &[])?,
+            field("day of month", day_of_month, 1, 31, &[])?,
+            field("month", month, 1, 12, MONTHS)?,
+            field("day of week", day_of_week, 0, 7, DAYS)?,
+        ];
+        let needs_both_days = day_of_month.contains('*') || day_of_week.contains('*');
+
+        let parser = CronParser::builder().dom_and_dow(needs_both_days).build();
+        let cron = parser.parse(&lists.join(" "))?;
+        Ok(Schedule { cron, zone })
     }
 
-    /// The next run after a time; `None` if there is none in the next 50 years.
+    /// The next run after a time; `None` if there is none before the year 5000.
     pub fn next_after(&self, time: Timestamp) -> Option<Timestamp> {
         let next_ms = match &self.zone {
             Some(zone) => self.next_in_zone(zone, time.as_millis()),
@@ -137,7 +132,7 @@ impl Schedule {
     /// Returns the instants of a run that is due when the clocks of a zone show a time.
     fn instants(&self, zone: &TimeZone, shown_ms: i64) -> Option<Vec<i64>> {
         let shown = TimeZone::UTC.to_datetime(jiff::Timestamp::from_millisecond(shown_ms).ok()?);
-        let has_every_hour = (0..24).all(|hour| self.hours.has(hour));
+        let has_every_hour = self.cron.pattern.hours.values().len() == 24;
         let offsets = match zone.to_ambiguous_timestamp(shown).offset() {
             AmbiguousOffset::Unambiguous { offset, .. } => vec![offset],
             AmbiguousOffset::Fold { before, after, .. } if has_every_hour => vec![before, after],
@@ -151,41 +146,10 @@ impl Schedule {
 
     /// Returns the next run by a clock that is never changed.
     fn next_on_clock(&self, ms: i64) -> Option<i64> {
-        let from = ms.div_euclid(MINUTE_MS) + 1;
-        let first_day = from.div_euclid(DAY_MINUTES);
-        let mut minute = from.rem_euclid(DAY_MINUTES);
-        let mut day = first_day;
-        while day <= first_day + MAX_SEARCH_DAYS {
-            let date = Date::of(day);
-            if !self.months.has(date.month) {
-                day += date.days_left_in_month() + 1;
-                minute = 0;
-                continue;
-            }
-            if self.has_day(date, day)
-                && let Some(minute) = (minute..DAY_MINUTES).find(|minute| self.has_minute(*minute))
-            {
-                return (day.checked_mul(DAY_MINUTES)?.checked_add(minute)?).checked_mul(MINUTE_MS);
-            }
-            day += 1;
-            minute = 0;
-        }
-        None
-    }
-
-    fn has_day(&self, date: Date, day: i64) -> bool {
-        // 1 January 1970 was a Thursday.
-        let weekday = self.days_of_week.has((day + 4).rem_euclid(7));
-        let monthday = self.days_of_month.has(date.day);
-        if self.either_day {
-            weekday || monthday
-        } else {
-            weekday && monthday
-        }
-    }
-
-    fn has_minute(&self, minute_of_day: i64) -> bool {
-        self.hours.has(minute_of_day / 60) && self.minutes.has(minute_of_day % 60)
+        let next = self
+            .cron
+            .find_next_occurrence(&WallClock::from_millis(ms), false);
+        next.ok().map(WallClock::as_millis)
     }
 }
 
@@ -201,6 +165,7 @@ fn split_zone(text: &str) -> Result<(Option<TimeZone>, &str), ScheduleError> {
     Ok((Some(zone), rest))
 }
 
+/// Checks a field, and returns it as a list of numeric ranges with steps. It may be
 /// `*`, `5`, `1-5`, `*/15`, `5/15`, `8-18/2`, `mon`, and several of these with commas between them.
 fn field(
     name: &str,
@@ -208,8 +173,8 @@ fn field(
     least: u32,
     most: u32,
     words: &[&str],
-) -> Result<Set, ScheduleError> {
-    let mut set = 0;
+) -> Result<String, ScheduleError> {
+    let mut ranges = Vec::new();
     for part in text.split(',') {
         let wrong = |why: &str| {
             Err(ScheduleError::Field(
@@ -247,11 +212,11 @@ fn field(
         if from > to {
             return wrong("its end is before its start");
         }
-        for member in (from..=to).step_by(step.unwrap_or(1) as usize) {
-            set |= 1 << member;
-        }
+
+        let step = step.unwrap_or(1).min(most + 1);
+        ranges.push(format!("{from}-{to}/{step}"));
     }
-    Ok(Set(set))
+    Ok(ranges.join(","))
 }
 
 fn number(word: &str, least: u32, words: &[&str]) -> Option<u32> {
@@ -262,54 +227,5 @@ fn number(word: &str, least: u32, words: &[&str]) -> Option<u32> {
         Some(at) => u32::try_from(at).ok().map(|at| at + least),
         None if word.bytes().all(|byte| byte.is_ascii_digit()) => word.parse().ok(),
         None => None,
-    }
-}
-
-/// Sunday is both 0 and 7.
-fn sunday_is_0(days: Set) -> Set {
-    Set(days.0 & 0x7f | days.0 >> 7 & 1)
-}
-
-/// A day of the Gregorian calendar.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Date {
-    year: i64,
-    month: i64,
-    day: i64,
-}
-
-impl Date {
-    /// Converts a number of days since 1 January 1970.
-    ///
-    /// Years begin in March and are counted in eras of 400, so that the leap day is the last day of
-    /// a year and all eras are the same.
-    fn of(day: i64) -> Date {
-        const ERA_DAYS: i64 = 146_097;
-        let from_march_of_0 = day + 719_468;
-        let era = from_march_of_0.div_euclid(ERA_DAYS);
-        let in_era = from_march_of_0.rem_euclid(ERA_DAYS);
-        let year = (in_era - in_era / 1_460 + in_era / 36_524 - in_era / 146_096) / 365;
-        let in_year = in_era - (365 * year + year / 4 - year / 100);
-        let from_march = (5 * in_year + 2) / 153;
-        let month = if from_march < 10 {
-            from_march + 3
-        } else {
-            from_march - 9
-        };
-        Date {
-            year: year + era * 400 + i64::from(month <= 2),
-            month,
-            day: in_year - (153 * from_march + 2) / 5 + 1,
-        }
-    }
-
-    fn days_left_in_month(self) -> i64 {
-        let leap = self.year % 4 == 0 && (self.year % 100 != 0 || self.year % 400 == 0);
-        let days = match self.month {
-            2 => 28 + i64::from(leap),
-            4 | 6 | 9 | 11 => 30,
-            _ => 31,
-        };
-        days - self.day
     }
 }

@@ -1,6 +1,6 @@
 use crate::Timestamp;
 
-use super::{Date, Schedule};
+use super::Schedule;
 
 /// Milliseconds of `YYYY-MM-DD HH:MM[:SS]`, found by counting days: the inverse of what is tested.
 fn at(text: &str) -> i64 {
@@ -121,7 +121,8 @@ fn nonsense_is_refused() {
 }
 
 #[test]
-fn every_day_of_eight_centuries_has_its_date() {
+fn every_month_of_eight_centuries_has_its_length() {
+    let monthly = Schedule::parse("@monthly").unwrap();
     let mut day = 0;
     for year in 1970..2770 {
         for month in 1..=12 {
@@ -130,16 +131,9 @@ fn every_day_of_eight_centuries_has_its_date() {
                 4 | 6 | 9 | 11 => 30,
                 _ => 31,
             };
-            for of_month in 1..=days {
-                let date = Date {
-                    year,
-                    month,
-                    day: of_month,
-                };
-                assert_eq!(Date::of(day), date);
-                assert_eq!(date.days_left_in_month(), days - of_month);
-                day += 1;
-            }
+            let next = monthly.next_after(Timestamp::from_millis(day * 86_400_000));
+            day += days;
+            assert_eq!(next, Some(Timestamp::from_millis(day * 86_400_000)));
         }
     }
 }
