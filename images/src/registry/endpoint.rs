@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use reqwest::Url;
+use url::{Position, Url};
 
 use crate::error::{Error, Result};
 use crate::options::PullOptions;
@@ -78,11 +78,7 @@ pub(super) fn trust(host: &str, insecure: &[String]) -> Trust {
 
 /// Host and port of a URL.
 pub(super) fn authority(url: &Url) -> String {
-    let host = url.host_str().unwrap_or_default();
-    match url.port() {
-        Some(port) => format!("{host}:{port}"),
-        None => host.to_owned(),
-    }
+    url[Position::BeforeHost..Position::AfterPort].to_owned()
 }
 
 fn schemes(trust: Trust) -> Vec<&'static str> {
@@ -103,8 +99,11 @@ fn parse_mirror(mirror: &str, options: &PullOptions) -> Result<Endpoint> {
         Some(_) => return Err(fail("it must start with https:// or http://")),
         None => (None, mirror),
     };
-    let url = Url::parse(&format!("https://{rest}"))
-        .map_err(|_| fail("it must be HOST[:PORT], such as mirror.example:5000"))?;
+    // With a scheme that it knows, `Url` would drop the default port, which is part of the name.
+    let url = Url::parse(&format!("registry://{rest}"))
+        .ok()
+        .filter(Url::has_host)
+        .ok_or_else(|| fail("it must be HOST[:PORT], such as mirror.example:5000"))?;
     if url.username() != ""
         || url.password().is_some()
         || url.query().is_some()
@@ -112,7 +111,7 @@ fn parse_mirror(mirror: &str, options: &PullOptions) -> Result<Endpoint> {
     {
         return Err(fail("it must not contain a user, a query or a fragment"));
     }
-    let host = rest.split('/').next().unwrap_or_default().to_owned();
+    let host = authority(&url);
     let trust = trust(&host, &options.insecure);
     if scheme == Some("http") && trust == Trust::Verified {
         return Err(fail(

@@ -62,6 +62,7 @@ impl Endpoint {
             .filter(|address| !address.is_empty())
         {
             let Some(tls) = tls else {
+                // This may be a list of managers, which is not a URL.
                 if key::is_set() {
                     return Ok(Endpoint::Key(address.to_owned()));
                 }
@@ -69,15 +70,15 @@ impl Endpoint {
                     "{text} needs a certificate: create a context for it with `minictl context create NAME --endpoint {text} --tls-ca FILE --tls-cert FILE --tls-key FILE`"
                 )));
             };
-            let address = if address.contains(':') {
-                address.to_owned()
-            } else {
-                format!("{address}:{}", api::CLUSTER_PORT)
-            };
-            return Ok(Endpoint::Tcp {
-                address,
-                tls: tls.clone(),
-            });
+            if let Ok(url) = url::Url::parse(text)
+                && let Some(host) = url.host_str()
+            {
+                let port = url.port().unwrap_or(api::CLUSTER_PORT);
+                return Ok(Endpoint::Tcp {
+                    address: format!("{host}:{port}"),
+                    tls: tls.clone(),
+                });
+            }
         }
         Err(Error::setting(format!(
             "`{text}` is not a valid host: use USER@HOST, ssh://HOST, unix:///PATH or tcp://HOST:PORT"

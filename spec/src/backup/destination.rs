@@ -2,7 +2,9 @@
 
 use std::path::PathBuf;
 
+use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
+use url::Url;
 
 use super::retention::RetentionPolicy;
 
@@ -46,21 +48,36 @@ impl Location {
         if text.starts_with('/') {
             return Ok(Location::Directory(text.into()));
         }
-        let url = text
-            .strip_prefix("s3:")
-            .filter(|url| !url.contains(['@', '?', '#', ' ']));
-        let url = url.ok_or(BackupError::Location)?;
-        let (scheme, rest) = url.split_once("://").unwrap_or(("https", url));
-        let parts: Vec<&str> = rest.trim_end_matches('/').split('/').collect();
-        match (scheme, parts.as_slice()) {
-            ("http" | "https", [host, bucket, path @ ..]) if !parts.contains(&"") => {
-                Ok(Location::S3 {
-                    endpoint: format!("{scheme}://{host}"),
+        text.strip_prefix("s3:")
+            .and_then(Location::bucket)
+            .ok_or(BackupError::Location)
+    }
+
+    fn bucket(address: &str) -> Option<Location> {
+        let scheme = if address.contains("://") {
+            ""
+        } else {
+            "https://"
+        };
+        // A percent sign is part of a name here.
+        let address = format!("{scheme}{}", address.replace('%', "%25"));
+        // `Url` skips further slashes, and would take the bucket of `s3://bucket/path` for a host.
+        if address.contains(":///") || address.contains(['@', '?', '#', ' ', '\\']) {
+            return None;
+        }
+
+        let url = Url::parse(&address).ok()?;
+        let path = percent_decode_str(url.path()).decode_utf8().ok()?;
+        let parts: Vec<&str> = path.trim_end_matches('/').split('/').skip(1).collect();
+        match (url.scheme(), parts.as_slice()) {
+            ("http" | "https", [bucket, prefix @ ..]) if !parts.contains(&"") => {
+                Some(Location::S3 {
+                    endpoint: url.origin().ascii_serialization(),
                     bucket: (*bucket).to_owned(),
-                    prefix: path.iter().map(|part| format!("{part}/")).collect(),
+                    prefix: prefix.iter().map(|part| format!("{part}/")).collect(),
                 })
             }
-            _ => Err(BackupError::Location),
+            _ => None,
         }
     }
 }
@@ -152,6 +169,10 @@ mod tests {
         assert_eq!(
             Location::parse("s3:http://host:1/b/x/y"),
             bucket("http://host:1", "x/y/")
+        );
+        assert_eq!(
+            Location::parse("s3:host/b/ä%41"),
+            bucket("https://host", "ä%41/")
         );
         for text in [
             "",

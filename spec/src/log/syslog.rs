@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use url::{Host, Position, Url};
+
 use crate::ParseError;
 
 const DEFAULT_PORT: u16 = 514;
@@ -179,23 +181,21 @@ impl FromStr for SyslogAddress {
                 ));
             }
         };
-        let (host, port) = match rest.rsplit_once(':').filter(|_| !rest.ends_with(']')) {
-            Some((host, port)) => (
-                host,
-                port.parse().map_err(|_| invalid("the port is invalid"))?,
-            ),
-            None => (rest, DEFAULT_PORT),
+
+        let url = Url::parse(text).map_err(|error| match error {
+            url::ParseError::InvalidPort => invalid("the port is invalid"),
+            _ => invalid("the host is invalid"),
+        })?;
+        let has_more = rest.contains('@') || !url[Position::AfterPort..].is_empty();
+        let host = match url.host().filter(|_| !has_more) {
+            Some(Host::Ipv6(ip)) => ip.to_string(),
+            Some(Host::Domain(name)) if name.chars().all(is_host_character) => name.to_owned(),
+            _ => return Err(invalid("the host is invalid")),
         };
-        let fits = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        match host
-            .strip_prefix('[')
-            .and_then(|rest| rest.strip_suffix(']'))
-        {
-            Some(ip) if ip.parse::<std::net::Ipv6Addr>().is_ok() => {
-                Ok(address(ip.to_owned(), port))
-            }
-            _ if !host.is_empty() && host.chars().all(fits) => Ok(address(host.to_owned(), port)),
-            _ => Err(invalid("the host is invalid")),
-        }
+        Ok(address(host, url.port().unwrap_or(DEFAULT_PORT)))
     }
+}
+
+fn is_host_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "-_.".contains(character)
 }

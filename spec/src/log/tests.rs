@@ -58,6 +58,9 @@ fn syslog_addresses_are_parsed() {
         ("logs:514", None),
         ("tcp://::1", None),
         ("tcp://a:b", None),
+        ("tcp://a/b", None),
+        ("tcp://", None),
+        ("tcp://127.0.0.1:1", Some(Tcp("127.0.0.1".into(), 1))),
     ] {
         assert_eq!(text.parse().ok(), expected, "{text}");
     }

@@ -7,8 +7,9 @@ use super::invalid_value::InvalidValue;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use spec::size::ByteSize;
+use url::{Position, Url};
 
-use super::{PLAIN_PORT, TLS_PORT, check_host, hosts, milliseconds, path, time_limit};
+use super::{check_host, hosts, milliseconds, path, time_limit};
 
 const DEFAULT_WAIT_MS: u64 = 30_000;
 
@@ -184,18 +185,14 @@ fn rate(text: &str) -> Option<RateLimit> {
 }
 
 fn url(text: &str) -> Option<ForwardAuth> {
-    let (usual, rest) = match text.split_once("://")? {
-        ("http", rest) => (PLAIN_PORT, rest),
-        ("https", rest) => (TLS_PORT, rest),
-        _ => return None,
-    };
-    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-    let (host, port) = match authority.split_once(':') {
-        Some((host, port)) => (host, port.parse().ok()?),
-        None => (authority, usual),
-    };
-    let host = host.to_ascii_lowercase();
-    let path = format!("/{path}");
-    (check_host(&host).is_ok() && path.bytes().all(|byte| byte.is_ascii_graphic()))
-        .then_some(ForwardAuth { host, port, path })
+    let url = Url::parse(text).ok()?;
+    let host = url.host_str()?.to_owned();
+    let port = url.port_or_known_default()?;
+    let path = url[Position::BeforePath..].to_owned();
+
+    let is_valid = matches!(url.scheme(), "http" | "https")
+        && !url.authority().contains('@')
+        && check_host(&host).is_ok()
+        && text.bytes().all(|byte| byte.is_ascii_graphic());
+    is_valid.then_some(ForwardAuth { host, port, path })
 }

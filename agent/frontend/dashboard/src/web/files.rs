@@ -96,8 +96,9 @@ fn upgrade<B>(request: &Request<B>) -> Response<Full<Bytes>> {
             .get(name)
             .map(|value| value.to_str().unwrap_or_default())
     };
-    let is_own =
-        |origin: &str| origin.split_once("://").map(|(_, host)| host) == value(header::HOST);
+    let is_own = |origin: &str| {
+        url::Url::parse(origin).is_ok_and(|url| Some(url.authority()) == value(header::HOST))
+    };
     if !value(header::ORIGIN).is_none_or(is_own) {
         return response(
             StatusCode::FORBIDDEN,
