@@ -1,15 +1,17 @@
 //! What a build hands out: an image, or an index of images for several platforms.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufReader};
 
 use flate2::bufread::MultiGzDecoder;
+use oci_spec::image::Descriptor;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::digest::Digest;
 use crate::error::Result;
-use crate::manifest::{Blob, oci_manifest};
+use crate::manifest::{Blob, oci_index, oci_manifest, to_bytes};
 use crate::media_type::{OCI_CONFIG, OCI_INDEX, OCI_LAYER_ZSTD, OCI_MANIFEST};
 use crate::platform::Platform;
 use crate::reference::Reference;
@@ -71,28 +73,6 @@ impl Artifact {
         annotations: &[Annotation],
         lease: &Lease,
     ) -> StoreResult<Artifact> {
-        let annotated = |mut document: Value, level, platform: Option<&Platform>| {
-            let own = annotations.iter().filter(|annotation| {
-                annotation.level == level
-                    && annotation
-                        .platform
-                        .as_ref()
-                        .is_none_or(|only| Some(only) == platform)
-            });
-            let own: BTreeMap<_, _> = own
-                .map(|annotation| (&annotation.key, &annotation.value))
-                .collect();
-            if !own.is_empty() {
-                document["annotations"] = json!(own);
-            }
-            document
-        };
-        let put = |media_type, document: &Value| -> StoreResult<Blob> {
-            let bytes = document.to_string().into_bytes();
-            let blob = Blob::of(media_type, &bytes);
-            lease.add([&blob.digest])?;
-            lease.store().put_blob(&blob.digest, &bytes).map(|()| blob)
-        };
         let mut images = Vec::new();
         let mut entries = Vec::new();
         for ImageDraft {
@@ -102,25 +82,26 @@ impl Artifact {
         } in drafts
         {
             lease.keep(&layers)?;
-            let config = put(OCI_CONFIG, &with_rootfs(config, &layers)?)?;
+            let config = put(lease, OCI_CONFIG, &with_rootfs(config, &layers)?)?;
             let layers: Vec<_> = layers.iter().map(Layer::descriptor).collect();
-            let manifest = annotated(
-                oci_manifest(&config, &layers),
+            let mut manifest = oci_manifest(&config, &layers);
+            manifest.set_annotations(select(
+                annotations,
                 AnnotationLevel::Manifest,
                 Some(&platform),
-            );
-            let mut entry = json!(put(OCI_MANIFEST, &manifest)?);
-            entry["platform"] = json!({"os": platform.os, "architecture": platform.architecture});
-            if let Some(variant) = &platform.variant {
-                entry["platform"]["variant"] = json!(variant);
-            }
-            entries.push(annotated(
-                entry,
+            ));
+
+            let mut entry = Descriptor::from(&put(lease, OCI_MANIFEST, &manifest)?);
+            entry.set_platform(Some(platform.to_oci()));
+            entry.set_annotations(select(
+                annotations,
                 AnnotationLevel::ManifestDescriptor,
                 Some(&platform),
             ));
+            entries.push(entry);
+
             images.push(ImageContent {
-                manifest: manifest.to_string().into_bytes(),
+                manifest: to_bytes(&manifest),
                 media_type: OCI_MANIFEST,
                 config,
                 layers,
@@ -135,9 +116,9 @@ impl Artifact {
                 only.descriptor()
             }
             _ => {
-                let index =
-                    json!({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": entries});
-                put(OCI_INDEX, &annotated(index, AnnotationLevel::Index, None))?
+                let mut index = oci_index(entries);
+                index.set_annotations(select(annotations, AnnotationLevel::Index, None));
+                put(lease, OCI_INDEX, &index)?
             }
         };
         Ok(Artifact { root, images })
@@ -192,6 +173,32 @@ impl Artifact {
         }
         blobs
     }
+}
+
+/// Returns the annotations for one place; `None` if there are none.
+fn select(
+    annotations: &[Annotation],
+    level: AnnotationLevel,
+    platform: Option<&Platform>,
+) -> Option<HashMap<String, String>> {
+    let mut selected = HashMap::new();
+    for annotation in annotations {
+        let only = annotation.platform.as_ref();
+        if annotation.level == level && (only.is_none() || only == platform) {
+            selected.insert(annotation.key.clone(), annotation.value.clone());
+        }
+    }
+    (!selected.is_empty()).then_some(selected)
+}
+
+/// Stores a document under the lease.
+fn put(lease: &Lease, media_type: &str, document: &impl Serialize) -> StoreResult<Blob> {
+    let bytes = to_bytes(document);
+    let blob = Blob::of(media_type, &bytes);
+
+    lease.add([&blob.digest])?;
+    lease.store().put_blob(&blob.digest, &bytes)?;
+    Ok(blob)
 }
 
 fn with_rootfs(mut config: Value, layers: &[Layer]) -> StoreResult<Value> {

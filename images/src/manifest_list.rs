@@ -38,7 +38,8 @@ pub struct ListEntry {
     pub platform: ListPlatform,
 }
 
-/// A platform as indexes and configurations write it (image-spec, image-index.md).
+/// A platform as indexes and configurations write it (image-spec, image-index.md). The type of
+/// `oci-spec` has the wrong keys for `os.version` and `os.features`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ListPlatform {
@@ -320,5 +321,20 @@ impl Store {
         self.root()
             .join("lists")
             .join(ref_file_name(&name.canonical()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_platform_keeps_the_version_and_features_of_its_system() {
+        let written = json!({
+            "architecture": "amd64", "os": "windows",
+            "os.version": "10.0.17763", "os.features": ["win32k"],
+        });
+        let platform: ListPlatform = serde_json::from_value(written.clone()).unwrap();
+        assert_eq!(json!(platform), written);
     }
 }

@@ -63,6 +63,15 @@ impl Platform {
         )
     }
 
+    /// Converts it for the entry of an index.
+    pub(crate) fn to_oci(&self) -> oci_spec::image::Platform {
+        let mut platform = oci_spec::image::Platform::default();
+        platform.set_os(self.os.as_str().into());
+        platform.set_architecture(self.architecture.as_str().into());
+        platform.set_variant(self.variant.clone());
+        platform
+    }
+
     /// The platform of this machine.
     pub fn host() -> Platform {
         let architecture = match std::env::consts::ARCH {

@@ -14,8 +14,7 @@ use super::format::{CONTAINERD_NAME, OCI_INDEX_FILE, OCI_NAME, blob_file};
 use crate::artifact::Artifact;
 use crate::digest::Digest;
 use crate::error::Result;
-use crate::manifest::Blob;
-use crate::media_type::OCI_INDEX;
+use crate::manifest::{Blob, oci_index};
 use crate::reference::Reference;
 use crate::store::{Store, StoreError, hash_file};
 
@@ -117,10 +116,7 @@ impl Layout for LayoutDirectory {
 
     fn set_root(&self, root: &Blob, names: &[Reference]) -> io::Result<()> {
         let _lock = Lock::wait(File::open(&self.path)?)?;
-        let empty = (
-            json!({"schemaVersion": 2, "mediaType": OCI_INDEX}),
-            Vec::new(),
-        );
+        let empty = (json!(oci_index(Vec::new())), Vec::new());
         let (mut index, mut entries) = if_there(self.index())?.unwrap_or(empty);
         let named = names
             .iter()

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Read, Write};
 
-use serde_json::{Value, json};
+use oci_spec::image::Descriptor;
+use serde_json::json;
 use tar::{Builder, EntryType, Header};
 
 use super::format::{
@@ -12,8 +13,8 @@ use super::format::{
 use crate::artifact::Artifact;
 use crate::digest::Digest;
 use crate::error::Result;
-use crate::manifest::Blob;
-use crate::media_type::{OCI_INDEX, OCI_MANIFEST};
+use crate::manifest::{Blob, oci_index};
+use crate::media_type::OCI_MANIFEST;
 use crate::reference::Reference;
 use crate::store::{Image, ImageContent, Store, StoreError};
 
@@ -83,11 +84,11 @@ impl Artifact {
 }
 
 /// An entry of `index.json`.
-fn entry(root: &Blob, name: Option<&Reference>) -> Value {
-    let mut entry = json!(root);
+fn entry(root: &Blob, name: Option<&Reference>) -> Descriptor {
+    let mut entry = Descriptor::from(root);
     if let Some(name) = name {
-        entry["annotations"] =
-            json!({CONTAINERD_NAME: name.canonical(), OCI_NAME: name.canonical()});
+        let names = [CONTAINERD_NAME, OCI_NAME].map(|key| (key.to_owned(), name.canonical()));
+        entry.set_annotations(Some(names.into()));
     }
     entry
 }
@@ -96,7 +97,7 @@ fn entry(root: &Blob, name: Option<&Reference>) -> Value {
 #[derive(Default)]
 struct Listing {
     /// The entries of `index.json`: one for each name.
-    oci: Vec<Value>,
+    oci: Vec<Descriptor>,
     /// The entries of `manifest.json`: one for each image.
     docker: Vec<DockerImage>,
     manifests: BTreeMap<Digest, Vec<u8>>,
@@ -157,7 +158,7 @@ impl Listing {
 
     fn write(&self, store: &Store, output: impl Write) -> io::Result<()> {
         let mut archive = Builder::new(output);
-        let index = json!({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": self.oci});
+        let index = json!(oci_index(self.oci.clone()));
         for (name, document) in [
             ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
             (OCI_INDEX_FILE, index),

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use oci_spec::image::{
+    Descriptor, ImageIndex, ImageManifest, ImageManifestBuilder, SCHEMA_VERSION,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -86,23 +89,44 @@ impl Manifest {
 
 /// Writes an OCI manifest for these blobs. Docker's media types are replaced.
 pub(crate) fn write_oci(config: &Blob, layers: &[Blob]) -> Vec<u8> {
-    oci_manifest(config, layers).to_string().into_bytes()
+    to_bytes(&oci_manifest(config, layers))
 }
 
-pub(crate) fn oci_manifest(config: &Blob, layers: &[Blob]) -> serde_json::Value {
-    let typed = |blob: &Blob, media_type: &str| Blob {
-        media_type: media_type.to_owned(),
-        ..blob.clone()
-    };
-    let layers = layers
+pub(crate) fn oci_manifest(config: &Blob, layers: &[Blob]) -> ImageManifest {
+    let layers: Vec<Descriptor> = layers
         .iter()
-        .map(|layer| typed(layer, oci_layer(&layer.media_type)));
-    json!({
-        "schemaVersion": 2,
-        "mediaType": OCI_MANIFEST,
-        "config": typed(config, OCI_CONFIG),
-        "layers": layers.collect::<Vec<_>>(),
-    })
+        .map(|layer| descriptor(oci_layer(&layer.media_type), layer.size, &layer.digest))
+        .collect();
+
+    ImageManifestBuilder::default()
+        .schema_version(SCHEMA_VERSION)
+        .media_type(OCI_MANIFEST)
+        .config(descriptor(OCI_CONFIG, config.size, &config.digest))
+        .layers(layers)
+        .build()
+        .expect("every required field has a value")
+}
+
+pub(crate) fn oci_index(manifests: Vec<Descriptor>) -> ImageIndex {
+    let mut index = ImageIndex::default();
+    index.set_media_type(Some(OCI_INDEX.into()));
+    index.set_manifests(manifests);
+    index
+}
+
+pub(crate) fn descriptor(media_type: &str, size: u64, digest: &Digest) -> Descriptor {
+    let digest = oci_spec::image::Digest::try_from(digest.to_string());
+    Descriptor::new(
+        media_type.into(),
+        size,
+        digest.expect("our digests are valid"),
+    )
+}
+
+/// Writes a document with sorted keys. `oci-spec` keeps annotations in a `HashMap`, whose order
+/// would change the digest each time.
+pub(crate) fn to_bytes(document: &impl Serialize) -> Vec<u8> {
+    json!(document).to_string().into_bytes()
 }
 
 /// A descriptor of a configuration, a layer or a manifest.
@@ -128,7 +152,14 @@ impl Blob {
     }
 }
 
-/// The JSON of either kind of document.
+impl From<&Blob> for Descriptor {
+    fn from(blob: &Blob) -> Descriptor {
+        descriptor(&blob.media_type, blob.size, &blob.digest)
+    }
+}
+
+/// The JSON of either kind of document. The types of `oci-spec` require fields that other tools
+/// leave out.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct RawDocument {

@@ -1,35 +1,16 @@
 //! Writes `oci-layout` and `index.json` (image-spec, image-layout.md), so that other tools can read
 //! the store.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::fs;
 
-use serde::Serialize;
+use oci_spec::image::ANNOTATION_REF_NAME;
 use sys::files::{Durable, replace};
 
 use super::records::{parse_digest, to_json};
 use super::{Store, StoreError, StoreLock, StoreResult};
-
-const INDEX: &str = "application/vnd.oci.image.index.v1+json";
-const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Index {
-    schema_version: u32,
-    media_type: &'static str,
-    manifests: Vec<Descriptor>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Descriptor {
-    media_type: String,
-    digest: String,
-    size: u64,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    annotations: BTreeMap<&'static str, String>,
-}
+use crate::manifest::{descriptor, oci_index};
+use crate::media_type::OCI_MANIFEST;
 
 impl Store {
     /// Writes both files.
@@ -53,25 +34,19 @@ impl Store {
             else {
                 continue;
             };
-            let annotations = record
-                .reference
-                .map(|name| ("org.opencontainers.image.ref.name", name))
-                .into_iter()
-                .collect();
-            let media_type = manifest.media_type.unwrap_or_else(|| MANIFEST.to_owned());
-            manifests.push(Descriptor {
-                media_type,
-                digest: record.manifest,
-                size,
-                annotations,
-            });
+
+            let media_type = manifest.media_type.as_deref().unwrap_or(OCI_MANIFEST);
+            let mut entry = descriptor(media_type, size, &digest);
+            if let Some(name) = record.reference {
+                entry.set_annotations(Some(HashMap::from([(
+                    ANNOTATION_REF_NAME.to_owned(),
+                    name,
+                )])));
+            }
+            manifests.push(entry);
         }
-        let index = Index {
-            schema_version: 2,
-            media_type: INDEX,
-            manifests,
-        };
-        let index = to_json(&index)?;
+
+        let index = to_json(&oci_index(manifests))?;
         match fs::read(self.root().join("index.json")) {
             // A prune that finds no image to remove must go on, even if the disk is full.
             Ok(known) if known == index => Ok(()),
