@@ -143,7 +143,6 @@ pub use image_port::serve_nodes;
 pub use interim::{interim_credential, stored_cluster};
 pub use listener::Listening;
 pub use manager::{HostAddress, Manager, ManagerError, ManagerSetup, manager_addresses, timings};
-pub use metrics::{Metric, MetricKind, metrics_text};
 pub use replica::Replica;
 pub use tls::Tls;
 pub use transport::runs_elsewhere;

@@ -32,40 +32,16 @@
 //! What belongs to the leader's work counts on the manager that led at that time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use diagnosis::Subject;
 use model::{NodeState, TaskState};
 use store::View;
+use telemetry::metric::{Metric, encode};
 
 use crate::handlers::subject::{node_subject, service_subject};
 use crate::handlers::{certificates, diagnose};
 use crate::manager::Manager;
-
-/// A number under a name.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Metric {
-    /// The name of the metric: `mini_...`.
-    pub name: &'static str,
-    /// What it is, for people.
-    pub help: &'static str,
-    /// Whether it only ever grows.
-    pub kind: MetricKind,
-    /// Names and values of its labels.
-    pub labels: Vec<(&'static str, String)>,
-    /// The number.
-    pub value: f64,
-}
-
-/// How a number behaves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MetricKind {
-    /// It goes up and down.
-    Gauge,
-    /// It only grows, from the start of the process on.
-    Counter,
-}
 
 impl Manager {
     /// Returns the manager's current metrics.
@@ -80,7 +56,7 @@ impl Manager {
 
     /// Returns the metrics in the text format of Prometheus, version 0.0.4.
     pub fn metrics_text(&self) -> String {
-        metrics_text(&self.metrics())
+        encode(self.metrics())
     }
 
     fn add_alerts(&self, metrics: &mut Vec<Metric>) {
@@ -110,34 +86,22 @@ impl Manager {
                 *counts.entry((noun, name)).or_default() += 1;
             }
         }
-        metrics.extend(problems.into_iter().map(|(kind, name, problem)| Metric {
-            labels: vec![
-                ("kind", kind.to_owned()),
-                ("name", name),
-                ("problem", problem),
-            ],
-            ..plain(
-                "mini_problem",
-                "A problem in the cluster.",
-                MetricKind::Gauge,
-                1.0,
-            )
-        }));
-        metrics.extend(counts.into_iter().map(|((kind, name), count)| Metric {
-            labels: vec![("kind", kind.to_owned()), ("name", name)],
-            ..plain(
-                "mini_alerts",
-                "Problems that need a person.",
-                MetricKind::Gauge,
-                float(count as u64),
-            )
-        }));
+
+        for (kind, name, problem) in problems {
+            let metric = Metric::gauge("mini_problem", "A problem in the cluster.", 1.0);
+            metrics.push(
+                metric
+                    .label("kind", kind)
+                    .label("name", name)
+                    .label("problem", problem),
+            );
+        }
+        for ((kind, name), count) in counts {
+            let metric = Metric::gauge("mini_alerts", "Problems that need a person.", count as f64);
+            metrics.push(metric.label("kind", kind).label("name", name));
+        }
+
         for certificate in certificates::summaries(&view) {
-            let labels = vec![
-                ("service", certificate.services.join(",")),
-                ("names", certificate.names.join(",")),
-                ("issuer", certificate.issuer),
-            ];
             for (name, help, value) in [
                 (
                     "mini_certificate_end_seconds",
@@ -152,10 +116,12 @@ impl Manager {
                     (!certificate.problem.is_empty()).into(),
                 ),
             ] {
-                metrics.push(Metric {
-                    labels: labels.clone(),
-                    ..plain(name, help, MetricKind::Gauge, float(value))
-                });
+                metrics.push(
+                    Metric::gauge(name, help, float(value))
+                        .label("service", certificate.services.join(","))
+                        .label("names", certificate.names.join(","))
+                        .label("issuer", &certificate.issuer),
+                );
             }
         }
     }
@@ -163,8 +129,7 @@ impl Manager {
     fn add_raft(&self, metrics: &mut Vec<Metric>) {
         let status = self.status();
         let index = |index: Option<u64>| float(index.unwrap_or(0));
-        let mut gauge =
-            |name, help, value| metrics.push(plain(name, help, MetricKind::Gauge, value));
+        let mut gauge = |name, help, value| metrics.push(Metric::gauge(name, help, value));
         gauge("mini_raft_term", "The term.", float(status.leadership.term));
         gauge(
             "mini_raft_is_leader",
@@ -198,14 +163,12 @@ impl Manager {
         let read = |counter: &AtomicU64| float(counter.load(Ordering::Relaxed));
         let seconds = |counter: &AtomicU64| read(counter) / 1e9;
         let sessions = float(self.sessions().len() as u64);
-        metrics.push(plain(
+        metrics.push(Metric::gauge(
             "mini_dispatcher_sessions",
             "Nodes that have a session with this manager.",
-            MetricKind::Gauge,
             sessions,
         ));
-        let mut counter =
-            |name, help, value| metrics.push(plain(name, help, MetricKind::Counter, value));
+        let mut counter = |name, help, value| metrics.push(Metric::counter(name, help, value));
         counter(
             "mini_dispatcher_sessions_total",
             "Sessions that have begun.",
@@ -264,16 +227,6 @@ impl Manager {
     }
 }
 
-fn plain(name: &'static str, help: &'static str, kind: MetricKind, value: f64) -> Metric {
-    Metric {
-        name,
-        help,
-        kind,
-        labels: Vec::new(),
-        value,
-    }
-}
-
 /// What the cluster knows, counted.
 fn add_state(view: &View, metrics: &mut Vec<Metric>) {
     const NODES: [NodeState; 4] = [
@@ -287,15 +240,9 @@ fn add_state(view: &View, metrics: &mut Vec<Metric>) {
         *nodes.entry(node.status.state()).or_default() += 1;
     }
     for (state, count) in nodes {
-        metrics.push(Metric {
-            labels: vec![("state", state.to_string())],
-            ..plain(
-                "mini_nodes",
-                "Nodes by state.",
-                MetricKind::Gauge,
-                float(count),
-            )
-        });
+        metrics.push(
+            Metric::gauge("mini_nodes", "Nodes by state.", float(count)).label("state", state),
+        );
     }
     let mut tasks = BTreeMap::<TaskState, u64>::new();
     let mut pending = 0;
@@ -304,18 +251,12 @@ fn add_state(view: &View, metrics: &mut Vec<Metric>) {
         pending += u64::from(task.node_id.is_empty() && task.is_wanted());
     }
     for (state, count) in tasks {
-        metrics.push(Metric {
-            labels: vec![("state", state.to_string())],
-            ..plain(
-                "mini_tasks",
-                "Tasks by state.",
-                MetricKind::Gauge,
-                float(count),
-            )
-        });
+        metrics.push(
+            Metric::gauge("mini_tasks", "Tasks by state.", float(count)).label("state", state),
+        );
     }
     let mut gauge = |name, help, count: usize| {
-        metrics.push(plain(name, help, MetricKind::Gauge, float(count as u64)));
+        metrics.push(Metric::gauge(name, help, float(count as u64)));
     };
     gauge(
         "mini_tasks_pending",
@@ -338,40 +279,12 @@ fn float(count: u64) -> f64 {
     count as f64
 }
 
-/// Numbers in the text format of Prometheus, version 0.0.4; those of one name follow each other.
-pub fn metrics_text(metrics: &[Metric]) -> String {
-    let mut text = String::new();
-    let mut described = "";
-    for metric in metrics {
-        if described != metric.name {
-            described = metric.name;
-            let kind = match metric.kind {
-                MetricKind::Gauge => "gauge",
-                MetricKind::Counter => "counter",
-            };
-            let _ = writeln!(text, "# HELP {described} {}", metric.help);
-            let _ = writeln!(text, "# TYPE {described} {kind}");
-        }
-        let labels: Vec<String> = metric
-            .labels
-            .iter()
-            .map(|(name, value)| format!("{name}=\"{value}\""))
-            .collect();
-        let labels = match labels.as_slice() {
-            [] => String::new(),
-            labels => format!("{{{}}}", labels.join(",")),
-        };
-        let _ = writeln!(text, "{described}{labels} {}", metric.value);
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use model::{Node, NodeState, Task, TaskState};
     use store::{Change, State, Transaction};
 
-    use super::{add_state, metrics_text};
+    use super::{add_state, encode};
 
     #[test]
     fn the_state_is_told_in_the_format_of_prometheus() {
@@ -425,6 +338,6 @@ mini_services 0
 # TYPE mini_stacks gauge
 mini_stacks 0
 "#;
-        assert_eq!(metrics_text(&metrics), expected);
+        assert_eq!(encode(metrics), expected);
     }
 }

@@ -24,6 +24,7 @@ mod codec;
 pub mod findings;
 mod frame;
 mod latency;
+pub mod metric;
 pub mod prometheus;
 mod query;
 mod reply;

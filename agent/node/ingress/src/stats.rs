@@ -1,7 +1,6 @@
 //! Request counters, and the statistics that are reported from them.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -10,7 +9,7 @@ use diagnosis::hints::Hints;
 use jiff::Timestamp;
 use model::ResponseCounts;
 use serde::{Deserialize, Serialize};
-use telemetry::prometheus::escaped;
+use telemetry::metric::Metric;
 use telemetry::{Histogram, Traffic};
 
 use crate::config::Problem;
@@ -202,69 +201,49 @@ impl Stats {
         rates
     }
 
-    /// Formats them for Prometheus.
-    pub fn prometheus(&self) -> String {
-        let mut text = String::new();
-        let mut family = |name: &str, kind: &str, help: &str, lines: &dyn Fn(&mut String)| {
-            let _ = writeln!(
-                text,
-                "# HELP mini_ingress_{name} {help}\n# TYPE mini_ingress_{name} {kind}"
-            );
-            lines(&mut text);
-        };
-        family(
-            "connections",
-            "gauge",
+    /// Returns the metrics for Prometheus.
+    pub fn metrics(&self) -> Vec<Metric> {
+        let mut metrics = vec![Metric::gauge(
+            "mini_ingress_connections",
             "Connections of clients that are open.",
-            &|text| {
-                let _ = writeln!(text, "mini_ingress_connections {}", self.connections);
-            },
-        );
-        type Value = fn(&ServiceStats) -> u64;
-        let of_services: [(&str, &str, Value); 3] = [
-            ("requests_total", "Requests answered.", |service| {
-                service.requests
-            }),
-            ("errors_total", "Requests that have failed.", |service| {
-                service.errors
-            }),
-            (
-                "retries_total",
-                "Times that a request was tried again.",
-                |service| service.retries,
-            ),
-        ];
-        for (name, help, value) in of_services {
-            family(name, "counter", help, &|text| {
-                for service in &self.services {
-                    let label = escaped(&service.service);
-                    let _ = writeln!(
-                        text,
-                        "mini_ingress_{name}{{service=\"{label}\"}} {}",
-                        value(service)
-                    );
-                }
-            });
+            self.connections as f64,
+        )];
+
+        for service in &self.services {
+            for metric in [
+                Metric::counter(
+                    "mini_ingress_requests_total",
+                    "Requests answered.",
+                    service.requests as f64,
+                ),
+                Metric::counter(
+                    "mini_ingress_errors_total",
+                    "Requests that have failed.",
+                    service.errors as f64,
+                ),
+                Metric::counter(
+                    "mini_ingress_retries_total",
+                    "Times that a request was tried again.",
+                    service.retries as f64,
+                ),
+            ] {
+                metrics.push(metric.label("service", &service.service));
+            }
+
+            for backend in &service.backends {
+                let requests = Metric::counter(
+                    "mini_ingress_backend_requests_total",
+                    "Requests given to a task.",
+                    backend.requests as f64,
+                );
+                metrics.push(
+                    requests
+                        .label("service", &service.service)
+                        .label("task", &backend.id),
+                );
+            }
         }
-        family(
-            "backend_requests_total",
-            "counter",
-            "Requests given to a task.",
-            &|text| {
-                for service in &self.services {
-                    for backend in &service.backends {
-                        let _ = writeln!(
-                            text,
-                            "mini_ingress_backend_requests_total{{service=\"{}\",task=\"{}\"}} {}",
-                            escaped(&service.service),
-                            escaped(&backend.id),
-                            backend.requests
-                        );
-                    }
-                }
-            },
-        );
-        text
+        metrics
     }
 }
 
@@ -297,7 +276,7 @@ mod tests {
             services: vec![counters.stats("we\"b", vec![backend])],
             ..Stats::default()
         };
-        let text = stats.prometheus();
+        let text = telemetry::metric::encode(stats.metrics());
         for line in [
             "mini_ingress_connections 3",
             "mini_ingress_requests_total{service=\"we\\\"b\"} 1",

@@ -40,7 +40,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use serde_json::json;
-use server::{Metric, MetricKind, metrics_text};
+use telemetry::metric::{self, Metric};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use worker::WorkerStats;
@@ -51,8 +51,6 @@ use crate::error::{Error, Result};
 use crate::member::Member;
 use crate::options::Options;
 
-/// The format, as Prometheus names it.
-const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Connections in all, and of one address. Beyond that, the oldest is closed.
 const MAX_CONNECTIONS: usize = 64;
 const CONNECTIONS_PER_CLIENT: usize = 8;
@@ -141,7 +139,7 @@ async fn answer<B>(
                 format!("{}\n", status.message()),
             ),
         },
-        None => reply(StatusCode::OK, FORMAT, text(daemon).await),
+        None => reply(StatusCode::OK, metric::CONTENT_TYPE, text(daemon).await),
         Some(StatusCode::METHOD_NOT_ALLOWED) => {
             let text = "only GET is supported\n".to_owned();
             let mut reply = reply(StatusCode::METHOD_NOT_ALLOWED, "text/plain", text);
@@ -189,7 +187,11 @@ async fn host_problems(options: &Options) -> Vec<Problem> {
 fn about_problems(mut problems: Vec<Problem>) -> Vec<Metric> {
     problems.retain(Problem::needs_action);
     let help = "Problems of this host and its containers that need a person.";
-    let mut metrics = vec![gauge("mini_host_alerts", help, problems.len() as f64)];
+    let mut metrics = vec![Metric::gauge(
+        "mini_host_alerts",
+        help,
+        problems.len() as f64,
+    )];
     let labels = |problem: &Problem| {
         let (container, service) = match &problem.subject {
             Subject::Container(container) => (container.name.clone(), String::new()),
@@ -199,14 +201,12 @@ fn about_problems(mut problems: Vec<Problem>) -> Vec<Metric> {
         (container, problem.kind, service)
     };
     for (container, kind, service) in problems.iter().map(labels).collect::<BTreeSet<_>>() {
-        metrics.push(labelled(
-            gauge("mini_host_problem", "A problem on this host.", 1.0),
-            &[
-                ("container", &container),
-                ("problem", kind.name()),
-                ("service", &service),
-            ],
-        ));
+        metrics.push(
+            Metric::gauge("mini_host_problem", "A problem on this host.", 1.0)
+                .label("container", container)
+                .label("problem", kind.name())
+                .label("service", service),
+        );
     }
     metrics
 }
@@ -217,21 +217,25 @@ async fn text(daemon: &Daemon) -> String {
         .map_or_else(|_| Vec::new(), |manager| manager.metrics());
     metrics.extend(about_host(&daemon.phase()));
     metrics.extend(about_problems(host_problems(daemon.options()).await));
-    let mut served = String::new();
     if let Phase::Member(member) = daemon.phase() {
         metrics.extend(about_member(&member));
         metrics.extend(about_work(&member.worker().stats().await));
-        served = member.worker().served().await;
+        metrics.extend(member.worker().proxy_metrics().await);
     }
+
     let status =
         recorder::Status::read(&crate::work::config(daemon.options())).unwrap_or_else(|error| {
             tracing::warn!(%error, "the metrics of services and sites are left out");
             None
         });
-    let recorded = status
-        .filter(|status| status.newest.host.measured_ms > 0)
-        .map(|status| telemetry::prometheus::text(&status.newest, &status.total));
-    metrics_text(&metrics) + &served + &recorded.unwrap_or_default()
+    if let Some(status) = status.filter(|status| status.newest.host.measured_ms > 0) {
+        metrics.extend(telemetry::prometheus::metrics(
+            &status.newest,
+            &status.total,
+        ));
+    }
+
+    metric::encode(metrics)
 }
 
 /// Lists the nodes in the format of <https://prometheus.io/docs/prometheus/latest/http_sd/>. All
@@ -256,40 +260,14 @@ fn targets(daemon: &Daemon, own: SocketAddr) -> Result<String, tonic::Status> {
     Ok(all.collect::<serde_json::Value>().to_string())
 }
 
-fn gauge(name: &'static str, help: &'static str, value: f64) -> Metric {
-    Metric {
-        name,
-        help,
-        kind: MetricKind::Gauge,
-        labels: Vec::new(),
-        value,
-    }
-}
-
-fn counter(name: &'static str, help: &'static str, value: f64) -> Metric {
-    Metric {
-        kind: MetricKind::Counter,
-        ..gauge(name, help, value)
-    }
-}
-
-fn labelled(metric: Metric, labels: &[(&'static str, &str)]) -> Metric {
-    let labels = labels
-        .iter()
-        .map(|(name, value)| (*name, (*value).to_owned()));
-    Metric {
-        labels: labels.collect(),
-        ..metric
-    }
-}
-
 fn about_host(phase: &Phase) -> Vec<Metric> {
-    let level = model::FEATURE_LEVEL.to_string();
-    let build = gauge("mini_build_info", "Version of this daemon.", 1.0);
-    let mut metrics = vec![labelled(
-        build,
-        &[("version", sys::VERSION), ("feature_level", &level)],
-    )];
+    let level = model::FEATURE_LEVEL;
+    let build = Metric::gauge("mini_build_info", "Version of this daemon.", 1.0);
+    let mut metrics = vec![
+        build
+            .label("version", sys::VERSION)
+            .label("feature_level", level),
+    ];
     let now = match phase {
         Phase::Inactive => "inactive",
         Phase::Locked(_) => "locked",
@@ -298,8 +276,8 @@ fn about_host(phase: &Phase) -> Vec<Metric> {
     };
     for state in ["inactive", "locked", "member", "failed"] {
         let is = f64::from(u8::from(state == now));
-        let metric = gauge("mini_node_state", "The part that this host has.", is);
-        metrics.push(labelled(metric, &[("state", state)]));
+        let metric = Metric::gauge("mini_node_state", "The part that this host has.", is);
+        metrics.push(metric.label("state", state));
     }
     metrics
 }
@@ -308,12 +286,12 @@ fn about_member(member: &Member) -> [Metric; 2] {
     let connected = member.session_error().is_empty();
     let end = member.peer().not_after.as_second();
     [
-        gauge(
+        Metric::gauge(
             "mini_node_connected",
             "1 while the node has a session with the managers.",
             f64::from(u8::from(connected)),
         ),
-        gauge(
+        Metric::gauge(
             "mini_node_certificate_end_seconds",
             "Time at which the node's certificate expires.",
             end as f64,
@@ -326,52 +304,52 @@ fn about_work(stats: &WorkerStats) -> Vec<Metric> {
         .tasks
         .iter()
         .map(|(state, count)| {
-            let metric = gauge(
+            let metric = Metric::gauge(
                 "mini_node_tasks",
                 "Tasks on this node by state.",
                 *count as f64,
             );
-            labelled(metric, &[("state", &state.to_string())])
+            metric.label("state", state)
         })
         .collect();
-    let pulls = |result, count: u64| {
-        let metric = counter("mini_node_image_pulls_total", "Image pulls.", count as f64);
-        labelled(metric, &[("result", result)])
+    let pulls = |result: &str, count: u64| {
+        let metric = Metric::counter("mini_node_image_pulls_total", "Image pulls.", count as f64);
+        metric.label("result", result)
     };
     metrics.extend([
-        gauge(
+        Metric::gauge(
             "mini_node_containers",
             "Running containers of tasks.",
             stats.containers as f64,
         ),
-        gauge(
+        Metric::gauge(
             "mini_node_updates_waiting",
             "Reports on tasks that the managers have not acknowledged.",
             stats.reports_waiting as f64,
         ),
-        counter(
+        Metric::counter(
             "mini_node_updates_sent_total",
             "Reports on tasks that the managers have acknowledged.",
             stats.reports_acknowledged as f64,
         ),
-        gauge(
+        Metric::gauge(
             "mini_node_programmed_version",
             "Version of the cluster state that this node has applied to its network.",
             stats.programmed as f64,
         ),
-        counter(
+        Metric::counter(
             "mini_node_programming_failures_total",
             "Failed updates of the node's network.",
             stats.programming_failures as f64,
         ),
-        gauge(
+        Metric::gauge(
             "mini_node_published_ports_taken",
             "Published ports that are in use by other programs on this node.",
             stats.ports_taken as f64,
         ),
         pulls("done", stats.pulled.done),
         pulls("failed", stats.pulled.failed),
-        counter(
+        Metric::counter(
             "mini_node_image_pull_seconds_total",
             "Time spent on image pulls.",
             stats.pulled.took.as_secs_f64(),
@@ -386,7 +364,7 @@ mod tests {
 
     use http::{Method, StatusCode};
     use model::TaskState;
-    use server::metrics_text;
+    use telemetry::metric::encode;
     use worker::{Pulled, WorkerStats};
 
     use super::{about_work, refusal};
@@ -423,7 +401,7 @@ mod tests {
             programming_failures: 2,
             ports_taken: 1,
         };
-        let text = metrics_text(&about_work(&stats));
+        let text = encode(about_work(&stats));
         let numbers: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(
             numbers,

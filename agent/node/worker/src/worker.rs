@@ -151,11 +151,11 @@ impl Worker {
         }
     }
 
-    /// The proxy's metrics in Prometheus format; empty while it serves nothing.
-    pub async fn served(&self) -> String {
+    /// Returns the proxy's metrics; none while it serves nothing.
+    pub async fn proxy_metrics(&self) -> Vec<telemetry::metric::Metric> {
         let served = tokio::time::timeout(COUNTING, self.0.executor.served()).await;
         let served = served.ok().flatten();
-        served.map(|served| served.prometheus()).unwrap_or_default()
+        served.map(|served| served.metrics()).unwrap_or_default()
     }
 
     /// Returns how long the worker has had no session with a manager.
