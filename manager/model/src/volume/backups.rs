@@ -58,8 +58,8 @@ pub struct BackupHistory {
     #[prost(message, optional, tag = "4")]
     pub tried_at: Option<Timestamp>,
     /// Why that has failed.
-    #[prost(string, tag = "5")]
-    pub error: String,
+    #[prost(string, optional, tag = "5")]
+    pub error: Option<String>,
     /// The kind of that failure.
     #[prost(enumeration = "BackupFault", tag = "6")]
     pub cause: i32,
@@ -200,13 +200,14 @@ impl BackupHistory {
     /// Stores the history of the backups that go `to` a destination.
     pub fn new(to: String, history: History) -> BackupHistory {
         let proof = |Verification { backup_id, at }| BackupVerification { backup_id, at };
+        let cause = history.failure.as_ref().map(|failure| failure.cause);
         BackupHistory {
             to,
             since: history.since,
             last_good: history.last_good,
             tried_at: history.tried_at,
-            error: history.error,
-            cause: BackupFault::from(history.cause).into(),
+            error: history.failure.map(|failure| failure.message),
+            cause: BackupFault::from(cause.unwrap_or_default()).into(),
             damage: history.damage.map(Into::into),
             shrunk_from: history.shrunk_from.map(Into::into),
             verified: history.verified.map(proof),
@@ -229,8 +230,7 @@ impl From<&BackupHistory> for History {
             since: stored.since,
             last_good: stored.last_good,
             tried_at: stored.tried_at,
-            error: stored.error,
-            cause,
+            failure: stored.error.map(|message| Failure { cause, message }),
             damage: stored.damage.map(attempt),
             shrunk_from: stored.shrunk_from.map(Into::into),
             verified: stored.verified.map(proof),

@@ -11,7 +11,7 @@ use crate::backup::record::{Backup, Cause, Failure, Outcome, Report, SafetyOverr
 use crate::backup::subject::BackupSubject;
 use crate::duration::rough;
 use crate::schedule::Schedule;
-use crate::timestamp::{Timestamp, zero_for_none};
+use crate::timestamp::Timestamp;
 use crate::units::decimal;
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -81,15 +81,13 @@ pub struct History {
     #[serde(rename = "since_ms")]
     pub since: Timestamp,
     /// The instant that the last good backup shows; `None` before the first.
-    #[serde(rename = "good_ms", deserialize_with = "zero_for_none::deserialize")]
+    #[serde(rename = "good_ms")]
     pub last_good: Option<Timestamp>,
     /// When the last attempt has ended; `None` before the first.
-    #[serde(rename = "tried_ms", deserialize_with = "zero_for_none::deserialize")]
+    #[serde(rename = "tried_ms")]
     pub tried_at: Option<Timestamp>,
-    /// Why that has failed; empty if it hasn't.
-    pub error: String,
-    /// The kind of that failure.
-    pub cause: Cause,
+    /// Why that has failed; `None` if it hasn't.
+    pub failure: Option<Failure>,
     /// The damage that was found since the last good backup.
     pub damage: Option<Attempt>,
     /// The last backup of full size, while the new ones are only a fraction of that.
@@ -179,7 +177,7 @@ impl History {
             BackupJob::BackUp => {
                 let last_at = self.tried_at.unwrap_or(self.since);
                 let damaged_at = self.damage.as_ref().map(|found| found.ended_at);
-                let failed_at = (!self.error.is_empty()).then_some(last_at).or(damaged_at);
+                let failed_at = self.failure.is_some().then_some(last_at).or(damaged_at);
                 let retry = failed_at.and_then(|time| later(time.max(last_at), RETRY_AFTER));
                 by_schedule(&plan.cron, last_at)
                     .into_iter()
@@ -200,7 +198,7 @@ impl History {
     pub fn last_attempt(&self, job: BackupJob) -> Option<Attempt> {
         match job {
             BackupJob::Probe | BackupJob::BackUp => {
-                let error = Some(self.error.clone()).filter(|error| !error.is_empty());
+                let error = self.failure.as_ref().map(Failure::to_string);
                 (self.last_good.is_some() || error.is_some()).then_some(Attempt {
                     ended_at: self.tried_at.unwrap_or(self.since),
                     error,
@@ -258,8 +256,7 @@ impl History {
         if (job <= BackupJob::BackUp && cause != Some(Cause::Cancelled))
             || cause == Some(Cause::Lost)
         {
-            self.error = error.clone().unwrap_or_default();
-            self.cause = cause.unwrap_or_default();
+            self.failure = failure.cloned();
         }
         match outcome {
             Ok(report) => self.record_success(job, report, now),
@@ -347,7 +344,12 @@ impl History {
                 of.backup_command(Some(SafetyOverride::AcceptSize)),
             );
         }
-        if let Some(error) = error_of(&self.read_back).filter(|error| **error != self.error) {
+        if let Some(error) = error_of(&self.read_back)
+            && self
+                .failure
+                .as_ref()
+                .is_none_or(|failure| failure.message != *error)
+        {
             add(
                 format!("its backups can't be read back: {error}"),
                 "when the cause is gone, run {}",
@@ -375,13 +377,13 @@ impl History {
             None => "it has no good one yet".to_owned(),
             Some(last_good) => format!("the last good one is {} old", rough(now - last_good)),
         };
-        if !self.error.is_empty() {
-            let cause = if self.cause == Cause::Foreign && self.last_good.is_none() {
-                format!("it makes no backups yet: {}", self.error)
+        if let Some(failure) = &self.failure {
+            let cause = if failure.cause == Cause::Foreign && self.last_good.is_none() {
+                format!("it makes no backups yet: {failure}")
             } else {
-                format!("its backup has failed, and {last}: {}", self.error)
+                format!("its backup has failed, and {last}: {failure}")
             };
-            return Some(BackupProblem::of_backup(cause, self.cause, of));
+            return Some(BackupProblem::of_backup(cause, failure.cause, of));
         }
         let schedule = match Schedule::parse(&plan.cron) {
             Ok(schedule) => schedule,
