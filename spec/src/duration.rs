@@ -63,6 +63,19 @@ impl FromStr for Span {
     }
 }
 
+/// Parses a duration. Every option, label and key that takes one uses this notation.
+pub fn parse(text: &str) -> Result<Duration, ParseError> {
+    text.parse().map(|Span(duration)| duration)
+}
+
+/// Parses a duration, or a plain number of seconds, as in `--wait-timeout 120`.
+pub fn parse_or_seconds(text: &str) -> Result<Duration, ParseError> {
+    match text.parse::<u32>() {
+        Ok(seconds) => Ok(Duration::from_secs(seconds.into())),
+        Err(_) => parse(text),
+    }
+}
+
 /// Parses a duration as milliseconds, rounded up. It must be 0 or at least 1 ms.
 pub fn milliseconds(text: &str) -> Result<u64, ParseError> {
     let span: Span = text.parse()?;
@@ -142,6 +155,13 @@ mod tests {
         check("1w", None);
         check("1 s", None);
         check("99999999999h", None);
+    }
+
+    #[test]
+    fn a_limit_is_seconds_or_a_duration() {
+        assert_eq!(parse_or_seconds("90"), Ok(Duration::from_secs(90)));
+        assert_eq!(parse_or_seconds("2m"), Ok(Duration::from_secs(120)));
+        assert!(parse_or_seconds("soon").is_err());
     }
 
     #[test]

@@ -59,6 +59,32 @@ fn command_names() {
 }
 
 #[test]
+fn every_duration_has_the_same_notation() {
+    let mut commands = vec![CommandLine::tree()];
+    let mut checked = 0;
+    while let Some(command) = commands.pop() {
+        commands.extend(command.get_subcommands());
+        for option in command.get_arguments() {
+            if option
+                .get_value_names()
+                .is_none_or(|names| names != ["DURATION"])
+            {
+                continue;
+            }
+
+            let value = clap::Arg::new("value").value_parser(option.get_value_parser().clone());
+            let alone = Command::new("test").arg(value);
+            for (text, is_valid) in [("1m30s", true), ("1.5h", true), ("2d", true), ("1w", false)] {
+                let parsed = alone.clone().try_get_matches_from(["test", text]);
+                assert_eq!(parsed.is_ok(), is_valid, "{} {text}", option.get_id());
+            }
+            checked += 1;
+        }
+    }
+    assert!(checked > 20, "{checked}");
+}
+
+#[test]
 fn help_texts() {
     let root = CommandLine::command().term_width(100);
     let tree = CommandLine::tree();

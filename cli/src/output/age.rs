@@ -1,18 +1,10 @@
 //! Times and ages, as people type and read them.
 
-use std::time::Duration;
-
 pub(crate) use spec::age::{ago, words};
-use spec::duration::Span;
 pub(crate) use spec::moment::parse_moment;
 
 /// Formats a time as RFC 3339; empty if there is none.
 pub(crate) fn moment_of(time: impl Into<Option<spec::Timestamp>>) -> String {
     let time = time.into().filter(|time| *time != spec::Timestamp::EPOCH);
     time.map(|time| time.to_string()).unwrap_or_default()
-}
-
-/// An age, such as `90s`, `1h30m` or `2d`.
-pub(crate) fn parse_age(text: &str) -> Option<Duration> {
-    text.parse().ok().map(|Span(age)| age)
 }

@@ -69,19 +69,9 @@ pub(super) fn run(global: &Global, parser: &mut lexopt::Parser) -> Result<i32> {
 }
 
 fn duration(text: &str) -> Result<Duration> {
-    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-    let unit = match &text[digits.len()..] {
-        "ms" => Some(1),
-        "s" | "" => Some(1000),
-        "m" => Some(60_000),
-        _ => None,
-    };
-    let milliseconds = unit
-        .zip(digits.parse::<u64>().ok())
-        .and_then(|(unit, number)| number.checked_mul(unit));
-    milliseconds
-        .filter(|milliseconds| *milliseconds > 0)
-        .map(Duration::from_millis)
+    spec::duration::parse_or_seconds(text)
+        .ok()
+        .filter(|interval| !interval.is_zero())
         .ok_or_else(|| {
             Error::invalid(format!(
                 "{text:?} is not a valid interval: use 5s, 500ms or 1m"
@@ -155,8 +145,9 @@ mod tests {
         check("5s", Some(5000));
         check("500ms", Some(500));
         check("2m", Some(120_000));
+        check("1m30s", Some(90_000));
         check("3", Some(3000));
-        for wrong in ["", "s", "-1s", "0s", "1h", "5ss", "99999999999999999999s"] {
+        for wrong in ["", "s", "-1s", "0s", "1w", "5ss", "99999999999999999999s"] {
             check(wrong, None);
         }
     }

@@ -262,6 +262,41 @@ fn each_key_means_the_same_or_warns_or_is_in_the_table_of_differences() {
 }
 
 #[test]
+fn every_duration_has_the_same_notation() {
+    for sample in [
+        "stop_grace_period: TIME",
+        "healthcheck: {test: x, interval: TIME, timeout: TIME}",
+        "healthcheck: {test: x, start_period: TIME, start_interval: TIME}",
+        "deploy update_config: {delay: TIME, monitor: TIME}",
+        "deploy rollback_config: {delay: TIME, monitor: TIME}",
+        "deploy restart_policy: {delay: TIME, window: TIME}",
+        "x-gate-timeout: TIME",
+        "x-drain-timeout: TIME",
+        "x-canary: {for: TIME}",
+        "x-autoscale: {min: 1, max: 2, requests-per-second: 9, cooldown: TIME}",
+        "x-snapshot: {max-pause: TIME}",
+        "x-replicate: {every: TIME}",
+        "x-replicate: {every: 10s, failover: {max-age: TIME}}",
+        "x-https: {host: example.org, port: 80, timeout: TIME}",
+        "x-https: {host: example.org, port: 80, wait: TIME}",
+        "x-https: {host: example.org, port: 80, hsts: TIME}",
+        "x-https: {host: example.org, port: 80, rate-limit: 5/TIME}",
+    ] {
+        let (_, keys) = place(sample);
+        for (text, is_valid) in [
+            ("90s", true),
+            ("1m30s", true),
+            ("1.5m", true),
+            ("1w", false),
+        ] {
+            let loaded = both_ways(&keys.replace("TIME", text));
+            let is_refused = loaded.iter().any(|way| matches!(way, Loaded::Refused(_)));
+            assert_eq!(is_refused, !is_valid, "{sample} with {text}: {loaded:?}");
+        }
+    }
+}
+
+#[test]
 fn an_empty_text_is_unset() {
     for (around, keys) in [
         (

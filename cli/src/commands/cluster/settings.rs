@@ -5,9 +5,6 @@ use std::time::Duration;
 use model::{ClusterSpec, DiskRetention};
 use spec::size::ByteSize;
 
-use crate::failure::Failure;
-use crate::output::age::parse_age;
-
 /// What may be changed later too.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Settings {
@@ -22,30 +19,30 @@ pub(crate) struct Settings {
     #[arg(long, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_name = "BOOL")]
     encrypt_public: Option<bool>,
     /// Set how long node certificates are valid, such as 2160h
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse)]
     cert_expiry: Option<Duration>,
     /// Set the interval between heartbeats of a node, such as 5s
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse)]
     dispatcher_heartbeat: Option<Duration>,
     /// Set the shortest interval between heartbeats of the leader, such as 50ms; it grows with the
     /// distance between the managers, and takes effect when a manager starts
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse)]
     heartbeat: Option<Duration>,
     /// Set the time without a leader before managers elect a new one, such as 150ms; it grows
     /// with the heartbeats, and takes effect when a manager starts
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse)]
     election: Option<Duration>,
     /// Keep this many old tasks for each replica
     #[arg(long, value_name = "COUNT")]
     task_history_limit: Option<u32>,
     /// Keep the logs of removed tasks for this long (default: 7d)
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse)]
     log_retention: Option<Duration>,
     /// Keep at most this much of these logs on each node (default: 512m)
     #[arg(long, value_name = "SIZE")]
     log_retention_size: Option<ByteSize>,
     /// Keep unused images of tasks and the build cache for this long (default: 7d)
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse)]
     image_retention: Option<Duration>,
     /// Remove them earlier on a node with less free space than this (default: 2g)
     #[arg(long, value_name = "SIZE")]
@@ -57,14 +54,6 @@ pub(crate) struct Settings {
     /// Set the prefix length of each network in the pool
     #[arg(long, value_name = "BITS")]
     default_addr_pool_mask_length: Option<u32>,
-}
-
-pub(super) fn duration(text: &str) -> Result<Duration, Failure> {
-    parse_age(text).ok_or_else(|| {
-        Failure::new(format!(
-            "`{text}` is not a valid duration: use 150ms, 5s or 2160h"
-        ))
-    })
 }
 
 impl Settings {

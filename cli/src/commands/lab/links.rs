@@ -5,7 +5,6 @@ use std::time::Duration;
 use ::lab::{CITIES, Link};
 
 use crate::failure::Failure;
-use crate::output::age::parse_age;
 
 /// The longest delay or jitter. The switch holds the frames in memory for so long.
 const MAX_DELAY: Duration = Duration::from_secs(2);
@@ -67,7 +66,9 @@ fn set(link: &mut Link, setting: &str) -> Result<(), Failure> {
     let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
     let invalid = |hint: &str| format!("{value:?} is not a valid {key}: use {hint}");
     let duration = || {
-        let duration = parse_age(value).filter(|duration| *duration <= MAX_DELAY);
+        let duration = spec::duration::parse(value)
+            .ok()
+            .filter(|duration| *duration <= MAX_DELAY);
         duration.ok_or_else(|| invalid("a duration from 0ms to 2s"))
     };
     match key {

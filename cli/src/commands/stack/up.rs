@@ -18,7 +18,6 @@ use crate::arguments::reach::Reach;
 use crate::commands::certificate::scope::{self, Scope};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use crate::output::age::parse_age;
 
 /// Deploy or update a stack from compose files
 #[derive(Debug, clap::Args)]
@@ -48,22 +47,11 @@ pub(crate) struct WaitArgs {
     #[arg(short, long, num_args = 0..=1, default_missing_value = "true", default_value = "false", hide_default_value = true, require_equals = true, value_name = "BOOL")]
     pub(crate) detach: bool,
     /// Wait at most this long: 120 (seconds) or 2m
-    #[arg(long, value_name = "DURATION", value_parser = limit)]
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse_or_seconds)]
     pub(crate) wait_timeout: Option<Duration>,
     /// Don't show progress
     #[arg(short, long)]
     pub(crate) quiet: bool,
-}
-
-fn limit(text: &str) -> Result<Duration, Failure> {
-    match text.parse() {
-        Ok(seconds) => Ok(Duration::from_secs(seconds)),
-        Err(_) => parse_age(text).ok_or_else(|| {
-            Failure::new(format!(
-                "{text:?} is not a valid duration: use 120 (seconds) or 2m"
-            ))
-        }),
-    }
 }
 
 impl Args {
@@ -219,13 +207,6 @@ mod tests {
     use api::v1::PlannedChange;
 
     use super::*;
-
-    #[test]
-    fn a_limit_is_seconds_or_a_duration() {
-        assert_eq!(limit("90"), Ok(Duration::from_secs(90)));
-        assert_eq!(limit("2m"), Ok(Duration::from_secs(120)));
-        assert!(limit("soon").is_err());
-    }
 
     #[test]
     fn rollouts_are_those_of_services_whose_tasks_are_replaced() {

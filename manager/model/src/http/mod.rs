@@ -263,7 +263,8 @@ fn up_to(most: u32, value: &str) -> Result<u32, InvalidValue> {
 }
 
 fn time_limit(least_ms: u64, value: &str) -> Result<u64, InvalidValue> {
-    milliseconds(value)
+    spec::duration::milliseconds(value)
+        .ok()
         .filter(|ms| (least_ms..=MAX_TIMEOUT_MS).contains(ms))
         .ok_or_else(|| InvalidValue::TimeLimit {
             value: value.to_owned(),
@@ -324,21 +325,6 @@ pub fn check_path(path: &str) -> Result<(), RouteError> {
         return Ok(());
     }
     Err(RouteError::Path(path.to_owned()))
-}
-
-/// `500ms`, `30s`, `5m`, `1h`, `7d`.
-fn milliseconds(value: &str) -> Option<u64> {
-    let digits = value.find(|letter: char| !letter.is_ascii_digit())?;
-    let (number, unit) = value.split_at(digits);
-    let unit: u64 = match unit {
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(unit)
 }
 
 #[cfg(test)]

@@ -6,10 +6,11 @@ use std::net::IpAddr;
 use super::invalid_value::InvalidValue;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use spec::duration;
 use spec::size::ByteSize;
 use url::{Position, Url};
 
-use super::{check_host, hosts, milliseconds, path, time_limit};
+use super::{check_host, hosts, path, time_limit};
 
 const DEFAULT_WAIT_MS: u64 = 30_000;
 
@@ -93,7 +94,13 @@ impl RouteOptions {
         };
         match key {
             "redirect-from" => self.redirect_from = hosts(value)?,
-            "hsts" => self.hsts = Some(milliseconds(value).ok_or(InvalidValue::Hsts)? / 1000),
+            "hsts" => {
+                self.hsts = Some(
+                    duration::parse(value)
+                        .map_err(|_| InvalidValue::Hsts)?
+                        .as_secs(),
+                )
+            }
             "compress" => self.compress = flag()?,
             "forward-auth" => {
                 self.forward_auth = Some(url(value).ok_or_else(|| InvalidValue::Url {

@@ -47,7 +47,7 @@ pub(crate) struct Args {
     #[arg(long)]
     dry_run: bool,
     /// Wait this long for a node to return, and for the cluster to be healthy
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = super::settings::duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = spec::duration::parse)]
     timeout: Duration,
 }
 

@@ -78,7 +78,7 @@ impl Backups<'_> {
         // Containers are not frozen again and again for a destination that is still unusable.
         let mut outcomes = vec![Ok(Report::default()); volumes.len()];
         for (index, target) in volumes.iter().enumerate() {
-            if !target.history.failure.is_none() {
+            if target.history.failure.is_some() {
                 outcomes[index] = self.run_job(target, Action::Probe(override_of(index)), &guard);
             }
         }
