@@ -8,6 +8,8 @@
 //! make a site that fails every request look half well.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::ops::Add;
 use std::time::Duration;
 
 use crate::{Advice, Kind, Problem, Subject};
@@ -75,16 +77,8 @@ impl History {
         let earlier = self.counters.remove(proxy).unwrap_or_default();
         let mut count = Count::default();
         for (task, current) in &counters.tasks {
-            // Counters that have shrunk are those of a proxy that was restarted.
-            let before = earlier
-                .tasks
-                .get(task)
-                .filter(|old| old.total <= current.total);
-            let before = before.copied().unwrap_or_default();
-            count.include(Count {
-                total: current.total - before.total,
-                failed: current.failed.saturating_sub(before.failed),
-            });
+            let before = earlier.tasks.get(task).copied().unwrap_or_default();
+            count.include(current.increase_from(before));
         }
         let is_gone = |task: &String| !counters.tasks.contains_key(task);
         if earlier.tasks.keys().any(is_gone) {
@@ -167,7 +161,47 @@ impl History {
     }
 }
 
+impl Add for Count {
+    type Output = Count;
+
+    fn add(self, other: Count) -> Count {
+        Count {
+            total: self.total.saturating_add(other.total),
+            failed: self.failed.saturating_add(other.failed),
+        }
+    }
+}
+
+impl fmt::Display for Count {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} of {}", self.failed, self.total)
+    }
+}
+
 impl Count {
+    /// Returns the requests that a counter has got since it showed `earlier`.
+    pub fn since(self, earlier: Count) -> Count {
+        Count {
+            total: self.total.saturating_sub(earlier.total),
+            failed: self.failed.saturating_sub(earlier.failed),
+        }
+    }
+
+    /// Like [`since`](Self::since), for the counter of one proxy. If it has shrunk, the proxy was
+    /// restarted, and it counts in full.
+    pub fn increase_from(self, earlier: Count) -> Count {
+        if self.total < earlier.total {
+            self
+        } else {
+            self.since(earlier)
+        }
+    }
+
+    /// Returns the share of the requests that have failed.
+    pub fn rate(self) -> f64 {
+        self.failed as f64 / self.total.max(1) as f64
+    }
+
     /// Whether most of the requests have failed, and more than a few.
     fn mostly_fails(self) -> bool {
         self.failed >= MIN_FAILURES && self.failed > self.total / 2

@@ -119,7 +119,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("identity", &[]),
     ("consensus", &["wal"]),
     ("store", &["model"]),
-    ("orchestrator", &["model", "spec", "store"]),
+    ("orchestrator", &["diagnosis", "model", "spec", "store"]),
     ("api", &["diagnosis", "model"]),
     (
         "server",

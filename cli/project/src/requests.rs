@@ -1,8 +1,8 @@
 //! Counts the requests that fail while a project is updated.
 
 use compose::Project;
+use diagnosis::requests::Count;
 use model::http::Site;
-use orchestrator::rollout::errors::Requests;
 
 use crate::error::Result;
 use crate::runner::Runner;
@@ -21,7 +21,7 @@ impl Runner<'_> {
         let result = update();
 
         match before.and_then(|before| Ok(self.count_requests(project)?.since(before))) {
-            Ok(Requests { failed: 0, .. }) => {}
+            Ok(Count { failed: 0, .. }) => {}
             Ok(count) => self.warn(&format!(
                 "{count} requests failed during the update of {service}"
             )),
@@ -33,8 +33,8 @@ impl Runner<'_> {
         result
     }
 
-    fn count_requests(&self, project: &Project) -> Result<Requests> {
-        let mut sum = Requests::default();
+    fn count_requests(&self, project: &Project) -> Result<Count> {
+        let mut sum = Count::default();
         for service in &project.services {
             if Site::is_served(&service.spec)
                 && let Some(stats) = sites::counters(self.engine, &site::name(project, service))?

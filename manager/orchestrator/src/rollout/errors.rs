@@ -1,8 +1,6 @@
 //! Whether the new tasks of an update fail more requests than the old ones.
 
-use std::fmt;
-use std::ops::Add;
-
+use diagnosis::requests::Count;
 use model::ResponseCounts;
 
 /// Fewer failures prove nothing.
@@ -11,60 +9,20 @@ const MIN_FAILED: u64 = 5;
 /// second.
 const MIN_Z: f64 = 4.0;
 
-/// A number of requests.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Requests {
-    /// The number of all requests.
-    pub total: u64,
-    /// The number of requests that have failed.
-    pub failed: u64,
-}
-
-impl Requests {
-    /// Returns all requests of a task.
-    pub fn all_of(answers: ResponseCounts) -> Requests {
-        Requests {
-            total: answers.total,
-            failed: answers.failed.min(answers.total),
-        }
-    }
-
-    /// Returns the last requests of a task.
-    pub(super) fn recent_of(answers: ResponseCounts) -> Requests {
-        let total = answers.total.min(ResponseCounts::RECENT);
-        Requests {
-            total,
-            failed: answers.recently_failed.min(total),
-        }
-    }
-
-    /// Returns the requests that a counter has got since it showed `earlier`.
-    pub fn since(self, earlier: Requests) -> Requests {
-        Requests {
-            total: self.total.saturating_sub(earlier.total),
-            failed: self.failed.saturating_sub(earlier.failed),
-        }
-    }
-
-    fn rate(self) -> f64 {
-        self.failed as f64 / self.total.max(1) as f64
+/// Returns all requests of a task.
+pub(super) fn all_of(answers: ResponseCounts) -> Count {
+    Count {
+        total: answers.total,
+        failed: answers.failed.min(answers.total),
     }
 }
 
-impl Add for Requests {
-    type Output = Requests;
-
-    fn add(self, other: Requests) -> Requests {
-        Requests {
-            total: self.total.saturating_add(other.total),
-            failed: self.failed.saturating_add(other.failed),
-        }
-    }
-}
-
-impl fmt::Display for Requests {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} of {}", self.failed, self.total)
+/// Returns the last requests of a task.
+pub(super) fn recent_of(answers: ResponseCounts) -> Count {
+    let total = answers.total.min(ResponseCounts::RECENT);
+    Count {
+        total,
+        failed: answers.recently_failed.min(total),
     }
 }
 
@@ -72,11 +30,11 @@ impl fmt::Display for Requests {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Comparison {
     /// The old tasks, since they started.
-    pub(super) before: Requests,
+    pub(super) before: Count,
     /// The old tasks, most recently. A database that is down makes them fail too.
-    pub(super) old: Requests,
+    pub(super) old: Count,
     /// The new tasks.
-    pub(super) new: Requests,
+    pub(super) new: Count,
 }
 
 impl Comparison {
@@ -123,7 +81,7 @@ mod tests {
             ("a quiet site", [(0, 1), (0, 1), (5, 5)], true),
             ("nothing to compare", [(0, 0), (0, 0), (9, 50)], false),
         ] {
-            let [before, old, new] = counts.map(|(failed, total)| Requests { total, failed });
+            let [before, old, new] = counts.map(|(failed, total)| Count { total, failed });
             assert_eq!(
                 Comparison { before, old, new }.is_clearly_worse(1),
                 expected,

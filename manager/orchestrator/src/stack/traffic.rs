@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use diagnosis::requests::Count;
 use model::ResponseCounts;
 use spec::Timestamp;
 
 use crate::release::FrontPage;
-use crate::rollout::errors::Requests;
 use crate::rollout::trial::Verdict;
 
 /// The time between two counts.
@@ -21,7 +21,7 @@ const MIN_FAILED: u64 = 3;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SiteCount {
     /// The requests that have ended.
-    pub ended: Requests,
+    pub ended: Count,
     /// The number of requests that wait for a task now.
     pub waiting: u64,
     /// The counters of the tasks that serve, if the site's front page is being probed.
@@ -41,7 +41,7 @@ pub(super) enum Answers {
 #[derive(Debug)]
 pub(super) struct SiteWatch {
     /// The count when the deployment began.
-    before: Requests,
+    before: Count,
     /// Whether an earlier leader has begun the deployment, so that its counts are lost.
     is_inherited: bool,
     last: Option<Sample>,
@@ -54,7 +54,7 @@ pub(super) struct SiteWatch {
 
 #[derive(Clone, Copy, Debug)]
 struct Sample {
-    ended: Requests,
+    ended: Count,
     at: Timestamp,
     first_at: Timestamp,
 }
@@ -142,7 +142,7 @@ mod tests {
         let mut now = Timestamp::EPOCH;
         for &(total, failed, waiting) in counts {
             assert!(watch.is_due(now), "it has decided early: {counts:?}");
-            let ended = Requests { total, failed };
+            let ended = Count { total, failed };
             watch.observe(
                 SiteCount {
                     ended,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api::v1::{RequestCount, ServiceRequests};
 use diagnosis::hints::Hints;
+use diagnosis::requests::Count;
 use model::Service;
 use orchestrator::trials::Answers;
 use spec::Timestamp;
@@ -24,7 +25,7 @@ const REPORT_DELAY: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct RequestCounts {
     /// The last counters of each node, by service name.
-    reported: BTreeMap<String, BTreeMap<String, (u64, u64)>>,
+    reported: BTreeMap<String, BTreeMap<String, Count>>,
     /// The counts over time, the oldest first.
     steps: VecDeque<RequestCount>,
     /// When the first report came.
@@ -91,20 +92,20 @@ impl RequestCounts {
             }
             self.sites.put(service, node_id, counter, began_at, now);
             let known = self.reported.entry(node_id.to_owned()).or_default();
-            let (total, failed) =
-                match known.insert(counter.service.clone(), (counter.total, counter.failed)) {
-                    Some((total, failed)) if total <= counter.total => {
-                        (counter.total - total, counter.failed.saturating_sub(failed))
-                    }
-                    None if service.meta.created_at < began_at => (0, 0),
-                    // The service is new, or the proxy was restarted.
-                    _ => (counter.total, counter.failed),
-                };
-            self.add(service, total, failed, now);
+            let current = Count {
+                total: counter.total,
+                failed: counter.failed,
+            };
+            let increase = match known.insert(counter.service.clone(), current) {
+                Some(earlier) => current.increase_from(earlier),
+                None if service.meta.created_at < began_at => Count::default(),
+                None => current,
+            };
+            self.add(service, increase, now);
         }
     }
 
-    fn add(&mut self, service: &Service, total: u64, failed: u64, now: Timestamp) {
+    fn add(&mut self, service: &Service, increase: Count, now: Timestamp) {
         let zero = RequestCount {
             since_ms: now.as_millis(),
             ..RequestCount::default()
@@ -130,8 +131,8 @@ impl RequestCounts {
         });
         let all = self.totals.entry(service.id.clone()).or_insert(zero);
         for count in self.steps.back_mut().into_iter().chain(update).chain([all]) {
-            count.total = count.total.saturating_add(total);
-            count.failed = count.failed.saturating_add(failed);
+            count.total = count.total.saturating_add(increase.total);
+            count.failed = count.failed.saturating_add(increase.failed);
         }
     }
 

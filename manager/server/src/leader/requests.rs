@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::v1::CountRequestsReply;
-use diagnosis::requests::History;
+use diagnosis::requests::{Count, History};
 use model::Node;
 use model::http::Site;
-use orchestrator::rollout::errors::Requests;
 use orchestrator::stack::{SiteCount, probed_sites};
 use orchestrator::trials::{self, Trials};
 use store::View;
@@ -121,7 +120,7 @@ pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, Si
     let mut sites = BTreeMap::<String, SiteCount>::new();
     for id in counts.totals.keys() {
         let count = counts.sites.of(id).map(History::sum).unwrap_or_default();
-        sites.entry(id.clone()).or_default().ended = Requests {
+        sites.entry(id.clone()).or_default().ended = Count {
             total: count.total,
             failed: count.failed,
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{ResponseCounts, SiteBaseline};
 
 use super::{Limits, Reading, Role, SLOW_START_ADVICE, Verdict};
-use crate::rollout::errors::{Comparison, Requests};
+use crate::rollout::errors::{Comparison, all_of, recent_of};
 
 /// Failures that go on for this long are no accident. A site must also be free of them for this
 /// long before it passes.
@@ -195,12 +195,12 @@ impl SiteTrial {
         age: Duration,
     ) -> Option<String> {
         let mut comparison = Comparison {
-            new: Requests::all_of(self.with_release),
+            new: all_of(self.with_release),
             ..Comparison::default()
         };
         for answers in self.reference.values() {
-            comparison.before = comparison.before + Requests::all_of(*answers);
-            comparison.old = comparison.old + Requests::recent_of(*answers);
+            comparison.before = comparison.before + all_of(*answers);
+            comparison.old = comparison.old + recent_of(*answers);
         }
         if news.failed == 0 || !comparison.is_worse(self.margin) {
             return None;
