@@ -31,6 +31,8 @@ pub mod tcp;
 pub mod tree;
 #[cfg(target_os = "linux")]
 pub mod user_namespace;
+#[cfg(target_os = "linux")]
+pub mod watch;
 
 /// The version that the programs show. Those of `make build` are hardly optimised, and say that
 /// they are for a trial. dpkg and rpm sort `~` before the end of a version, so the optimised

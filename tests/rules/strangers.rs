@@ -71,6 +71,11 @@ fn few_files_know_on_which_side_of_ssh_they_run() {
 }
 
 #[test]
+fn files_are_watched_by_one_type() {
+    only_in(&["inotify::"], &["sys/src/watch.rs"], "use sys::watch");
+}
+
+#[test]
 fn devices_are_only_made_in_containers_images_and_volumes() {
     let allowed = [
         "runtime",

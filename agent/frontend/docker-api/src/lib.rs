@@ -23,7 +23,6 @@ pub mod command;
 mod container_cache;
 mod containers;
 mod descriptor;
-mod directory_watch;
 mod endpoint;
 mod error;
 mod event_feed;

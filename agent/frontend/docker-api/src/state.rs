@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use engine::Engine;
+use watcher::SharedWatcher;
 
 use crate::container_cache::ContainerCache;
-use crate::directory_watch::DirectoryWatcher;
 use crate::error::{ApiError, Result};
 use crate::event_feed::EventFeed;
 use crate::exec_table::Execs;
@@ -27,7 +27,7 @@ pub(crate) struct State {
     pub(crate) cluster_view: bool,
     pub(crate) containers: ContainerCache,
     pub(crate) events: EventFeed,
-    pub(crate) directories: DirectoryWatcher,
+    pub(crate) directories: SharedWatcher,
     pub(crate) pending_attaches: PendingAttaches,
     pub(crate) execs: Execs,
     pub(crate) buildkit: buildkit::Server,
@@ -43,7 +43,7 @@ impl State {
             cluster_view,
             containers: ContainerCache::default(),
             events: EventFeed::default(),
-            directories: DirectoryWatcher::default(),
+            directories: SharedWatcher::default(),
             pending_attaches: PendingAttaches::default(),
             execs: Execs::default(),
             healed: Mutex::default(),

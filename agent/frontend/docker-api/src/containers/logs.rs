@@ -95,7 +95,7 @@ async fn send_new(
     if !process.exists() {
         return Ok(Some(log));
     }
-    let mut watch = match state.directories.watch(log.cursor.directory()) {
+    let watch = match state.directories.writes_in(log.cursor.directory()) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Some(log)),
         watch => watch?,
     };

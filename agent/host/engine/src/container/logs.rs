@@ -7,8 +7,8 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use runtime::log::{self, LogReader, Stream};
+use sys::watch::{WatchFlags, Watcher};
 
 use crate::base::Base;
 use crate::container::Logs;
@@ -236,7 +236,7 @@ enum WakeReason {
 
 /// Sees writes to the log and the end of the container's first process.
 struct Watch {
-    changes: Inotify,
+    changes: Watcher,
     process: Process,
 }
 
@@ -250,12 +250,11 @@ impl Watch {
             .layout
             .log(&record.id, record.spec.container.log.driver);
         directory.pop();
-        let changes = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)
-            .map_err(Error::errno("watch", &directory))?;
-        let interesting = AddWatchFlags::IN_MODIFY | AddWatchFlags::IN_CREATE;
+        let changes = Watcher::new().map_err(Error::io("watch", &directory))?;
+        let interesting = WatchFlags::MODIFY | WatchFlags::CREATE;
         changes
-            .add_watch(&directory, interesting)
-            .map_err(Error::errno("watch", &directory))?;
+            .add(&directory, interesting)
+            .map_err(Error::io("watch", &directory))?;
         Ok(Some(Watch { changes, process }))
     }
 
@@ -282,10 +281,10 @@ impl Watch {
                 return Ok(WakeReason::Ended);
             }
             if is_ready(1) {
-                return match self.changes.read_events() {
-                    Ok(_) | Err(Errno::EAGAIN | Errno::EINTR) => Ok(WakeReason::Written),
-                    Err(errno) => Err(Error::errno("watch", "the container's log")(errno)),
-                };
+                self.changes
+                    .take_events()
+                    .map_err(Error::io("watch", "the container's log"))?;
+                return Ok(WakeReason::Written);
             }
         }
     }

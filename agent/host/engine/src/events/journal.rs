@@ -11,11 +11,11 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sys::files::if_there;
 use sys::lock::Lock;
+use sys::watch::{WatchFlags, Watcher};
 
 use crate::state::private::private_directory;
 
@@ -51,7 +51,7 @@ pub(super) fn append(directory: &Path, event: &impl Serialize, max_size: u64) ->
 #[derive(Debug)]
 pub struct EventReader {
     directory: PathBuf,
-    changes: Inotify,
+    changes: Watcher,
     /// The open files of the journal, the oldest first. The previous file stays open, because a
     /// slow writer may still append to it.
     files: VecDeque<JournalFile>,
@@ -60,8 +60,8 @@ pub struct EventReader {
 impl EventReader {
     pub(crate) fn open(directory: &Path, history: bool) -> io::Result<EventReader> {
         private_directory(directory)?;
-        let changes = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?;
-        changes.add_watch(directory, AddWatchFlags::IN_MODIFY)?;
+        let changes = Watcher::new()?;
+        changes.add(directory, WatchFlags::MODIFY)?;
         let mut reader = EventReader {
             directory: directory.to_owned(),
             changes,
@@ -78,7 +78,7 @@ impl EventReader {
 
     /// The events since the last call, the oldest first. Never waits. Damaged lines are skipped.
     pub fn read<Event: DeserializeOwned>(&mut self) -> io::Result<Vec<Event>> {
-        while self.changes.read_events().is_ok() {}
+        self.changes.take_events()?;
         self.open_new_files()?;
         let mut events = Vec::new();
         for journal in &mut self.files {

@@ -9,8 +9,8 @@ use std::sync::{Arc, PoisonError};
 use std::time::Instant;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, InotifyEvent, WatchDescriptor};
 use spec::own_ports::RESOLVER_PORT;
+use sys::watch::{Event, WatchFlags, WatchId, Watcher};
 
 use super::answer::{Resolution, answer, pack, read_question};
 use super::relay::{Progress, Relay};
@@ -32,9 +32,9 @@ const LOCAL_PORT: u16 = 64953;
 /// The server of one host.
 pub(crate) struct Server {
     state: State,
-    watch: Inotify,
+    watch: Watcher,
     /// The directory of the endpoints' records.
-    records: WatchDescriptor,
+    records: WatchId,
     listeners: BTreeMap<Ipv4Addr, Listener>,
     relays: Vec<Relay>,
     shared: Arc<Shared>,
@@ -61,18 +61,17 @@ impl Server {
     pub(crate) fn open(state: State, resolv_conf: ResolvConf) -> Result<Server> {
         let directory = state.endpoints_dir();
         make_dir(&directory)?;
-        let watch = Inotify::init(InitFlags::IN_NONBLOCK | InitFlags::IN_CLOEXEC)
-            .map_err(Error::system("open", "inotify"))?;
-        let changes = AddWatchFlags::IN_MOVED_TO
-            | AddWatchFlags::IN_MOVED_FROM
-            | AddWatchFlags::IN_DELETE
-            | AddWatchFlags::IN_DELETE_SELF;
+        let watch = Watcher::new().map_err(Error::system("open", "inotify"))?;
+        let changes = WatchFlags::MOVED_TO
+            | WatchFlags::MOVED_FROM
+            | WatchFlags::DELETE
+            | WatchFlags::DELETE_SELF;
         let records = watch
-            .add_watch(&directory, changes)
+            .add(&directory, changes)
             .map_err(Error::system("watch", directory.display()))?;
-        let beside = AddWatchFlags::IN_MOVED_TO | AddWatchFlags::IN_DELETE;
+        let beside = WatchFlags::MOVED_TO | WatchFlags::DELETE;
         watch
-            .add_watch(state.run_dir(), beside)
+            .add(state.run_dir(), beside)
             .map_err(Error::system("watch", state.run_dir().display()))?;
         let shared = Arc::new(Shared::new(resolv_conf));
         let mut server = Server {
@@ -122,16 +121,19 @@ impl Server {
         let mut services = false;
         let mut records = false;
         let mut names = false;
-        while let Ok(events) = self.watch.read_events()
-            && !events.is_empty()
-        {
-            for InotifyEvent { wd, name, .. } in &events {
-                names |= name.as_deref() == Some(SHARED_NAMES.as_ref());
-                services |= name.as_deref().is_none_or(|name| name == SERVICES);
-                // An event without a name means that the inotify queue has overflowed.
-                records |= *wd == self.records || name.is_none();
+        match self.watch.take_events() {
+            Ok(events) => {
+                for Event { directory, name } in events {
+                    names |= name.as_deref() == Some(SHARED_NAMES.as_ref());
+                    // An event without a name may stand for any change.
+                    services |= name.is_none_or(|name| name == SERVICES);
+                    records |= directory == Some(self.records);
+                }
             }
+            // Events may be lost, so everything is read again.
+            Err(_) => services = true,
         }
+
         if services {
             on_services();
         }

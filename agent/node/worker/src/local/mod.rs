@@ -44,6 +44,7 @@ use api::v1::{
 use engine::{Config, Engine, TASK_LABEL};
 use spec::stop::Traffic;
 use tokio::sync::{Semaphore, mpsc};
+use watcher::SharedWatcher;
 
 use crate::assigned_task::AssignedTask;
 use crate::distribution::Distribution;
@@ -65,7 +66,7 @@ use project_files::FileCopies;
 use proxy::Proxy;
 use pull::Pulls;
 use streams::{Streams, WaitingStreams};
-use watch::{Process, Replacements};
+use watch::Process;
 use writable_files::WritableFiles;
 
 pub use host_network::{keep_repaired, open_node_ports, used_ranges};
@@ -91,7 +92,7 @@ struct Inner {
     networks: Networks,
     pulls: Arc<Pulls>,
     volumes: Arc<Volumes>,
-    replacements: Replacements,
+    health_files: SharedWatcher,
     permits: Semaphore,
     programmer: Arc<NetworkProgrammer>,
     tunnel: Tunnel,
@@ -155,7 +156,7 @@ impl EngineExecutor {
             writable_files: WritableFiles::default(),
             streams: WaitingStreams::default(),
             networks: Networks::default(),
-            replacements: Replacements::default(),
+            health_files: SharedWatcher::default(),
             permits: Semaphore::new(AT_ONCE),
         })))
     }
@@ -356,7 +357,7 @@ impl Executor for EngineExecutor {
                 return self.end_of(container).await;
             };
             // Watch before reading, so that no change is missed.
-            let health = place.and_then(|path| self.0.replacements.watch(&path).ok());
+            let health = place.and_then(|path| self.0.health_files.replacements_of(&path).ok());
             let id = container.to_owned();
             let look = move |inner: &Inner| inner.look(&id);
             let now = self.blocking("watching a container", look).await?;
@@ -365,7 +366,7 @@ impl Executor for EngineExecutor {
             }
             let replaced = async {
                 match &health {
-                    Some(health) => health.replaced().await,
+                    Some(health) => health.changed().await,
                     None => std::future::pending().await,
                 }
             };

@@ -12,7 +12,6 @@ use compose::{Hook, Owner, Project, Service, WatchAction, WatchRule};
 use engine::{Container, CopyOptions, Engine};
 use jiff::Timestamp;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::inotify::{InitFlags, Inotify};
 use project::{Event, Runner, Selection, UpOptions, is_active};
 use remote::Caller;
 use sys::signals::Signals;
@@ -57,7 +56,7 @@ pub(super) struct Watcher<'a> {
     services: &'a [&'a Service],
     options: &'a UpOptions,
     runner: Runner<'a>,
-    inotify: Inotify,
+    files: sys::watch::Watcher,
     pub(super) build: BuildOptions,
     prune: bool,
 }
@@ -77,7 +76,6 @@ impl<'a> Watcher<'a> {
                 "there is nothing to watch: add `develop.watch` to a service",
             ));
         }
-        let inotify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK);
         Ok(Watcher {
             engine,
             project,
@@ -86,7 +84,7 @@ impl<'a> Watcher<'a> {
             runner: Runner::new(engine, &project.name, &report),
             build: BuildOptions::default(),
             prune: false,
-            inotify: inotify.map_err(|errno| format!("watch files: {errno}"))?,
+            files: sys::watch::Watcher::new().map_err(|error| format!("watch files: {error}"))?,
         })
     }
 
@@ -109,7 +107,7 @@ impl<'a> Watcher<'a> {
             let mut rules = Rules::new();
             for rule in &service.host.watch {
                 let mut tree = Tree::new(rule, service.host.build.as_ref())?;
-                let all = tree.scan(&self.inotify)?;
+                let all = tree.scan(&self.files)?;
                 initial.extend(rule.initial_sync.then_some((service, rule, all)));
                 rules.push((rule, tree));
             }
@@ -171,7 +169,7 @@ impl<'a> Watcher<'a> {
             for (service, rules) in &mut *watched {
                 let mut changed = Vec::new();
                 for (rule, tree) in rules {
-                    changed.push((*rule, tree.scan(&self.inotify)?));
+                    changed.push((*rule, tree.scan(&self.files)?));
                 }
                 changed.retain(|(_, changes)| !changes.is_empty());
                 match self.apply(service, &changed) {
@@ -192,7 +190,7 @@ impl<'a> Watcher<'a> {
         let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
         let mut timeout = PollTimeout::NONE;
         for _ in 0..MAX_PAUSES {
-            let mut both = [signals.as_fd(), self.inotify.as_fd()]
+            let mut both = [signals.as_fd(), self.files.as_fd()]
                 .map(|one| PollFd::new(one, PollFlags::POLLIN));
             if poll(&mut both, timeout) == Ok(0) {
                 break;
@@ -200,7 +198,7 @@ impl<'a> Watcher<'a> {
             if let Some(signal) = signals.take() {
                 return Ok(Some(signal));
             }
-            while self.inotify.read_events().is_ok() {}
+            self.files.take_events()?;
             timeout = QUIET_MS.into();
         }
         Ok(None)

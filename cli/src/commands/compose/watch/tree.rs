@@ -4,14 +4,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
-use std::io;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use compose::{Build, WatchRule};
 use dockerfile::Ignore;
-use nix::errno::Errno;
-use nix::sys::inotify::{AddWatchFlags, Inotify};
+use sys::watch::{WatchFlags, Watcher};
 
 use crate::failure::Failure;
 
@@ -75,10 +74,10 @@ impl Tree {
     }
 
     /// The changes since the last call. Adds a watch for each directory before it is read.
-    pub(super) fn scan(&mut self, inotify: &Inotify) -> Result<Vec<Change>, Failure> {
+    pub(super) fn scan(&mut self, watcher: &Watcher) -> Result<Vec<Change>, Failure> {
         // The root itself may be created or replaced.
         if let Some(parent) = self.root.ancestors().skip(1).find(|path| path.is_dir()) {
-            watch(inotify, parent)?;
+            watch(watcher, parent)?;
         }
         let mut files = BTreeMap::new();
         let mut open: Vec<(PathBuf, Metadata)> = Vec::new();
@@ -92,7 +91,7 @@ impl Tree {
             let (is_ignored, has_exceptions) = self.is_ignored(&relative);
             if found.is_dir() && (!is_ignored || has_exceptions) {
                 let directory = self.root.join(&relative);
-                watch(inotify, &directory)?;
+                watch(watcher, &directory)?;
                 // What vanishes meanwhile causes an event, and so another scan.
                 let entries = fs::read_dir(&directory).into_iter().flatten().flatten();
                 open.extend(entries.filter_map(|entry| {
@@ -131,16 +130,20 @@ impl Tree {
     }
 }
 
-fn watch(inotify: &Inotify, directory: &Path) -> Result<(), Failure> {
-    let events = AddWatchFlags::IN_CREATE
-        | AddWatchFlags::IN_DELETE
-        | AddWatchFlags::IN_MODIFY
-        | AddWatchFlags::IN_ATTRIB
-        | AddWatchFlags::IN_MOVE;
-    let why = match inotify.add_watch(directory, events) {
-        Ok(_) | Err(Errno::ENOENT | Errno::EACCES) => return Ok(()),
-        Err(Errno::ENOSPC) => "too many directories; list some under `ignore`, or raise the sysctl fs.inotify.max_user_watches".to_owned(),
-        Err(errno) => io::Error::from(errno).to_string(),
+fn watch(watcher: &Watcher, directory: &Path) -> Result<(), Failure> {
+    let events = WatchFlags::CREATE
+        | WatchFlags::DELETE
+        | WatchFlags::MODIFY
+        | WatchFlags::ATTRIB
+        | WatchFlags::MOVE;
+    let Err(error) = watcher.add(directory, events) else {
+        return Ok(());
+    };
+
+    let why = match error.kind() {
+        ErrorKind::NotFound | ErrorKind::PermissionDenied => return Ok(()),
+        ErrorKind::StorageFull => "too many directories; list some under `ignore`, or raise the sysctl fs.inotify.max_user_watches".to_owned(),
+        _ => error.to_string(),
     };
     Err(format!("watch {}: {why}", directory.display()).into())
 }
