@@ -128,7 +128,7 @@ pub struct ContainerConfig {
     /// `None` is the image's; a test of `NONE` is none.
     pub health: Option<HealthCheck>,
     /// The log driver and its options. [`ContainerConfig::set_log`] derives the next three fields
-    /// from it; records of earlier versions have only those.
+    /// from it.
     pub log: LogConfig,
     /// Keep no log of the container's output.
     pub discard_logs: bool,

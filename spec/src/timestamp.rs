@@ -49,7 +49,7 @@ impl Timestamp {
         self - Timestamp::EPOCH
     }
 
-    /// Reads a field of a message or file in which 0 stands for no time.
+    /// Reads a field of a message in which 0 stands for no time.
     pub fn from_field(millis: i64) -> Option<Timestamp> {
         (millis != 0).then_some(Timestamp(millis))
     }
@@ -151,23 +151,6 @@ impl fmt::Debug for Timestamp {
     }
 }
 
-/// For `#[serde(with = …)]` on an `Option<Timestamp>` whose file has 0 for `None`.
-pub mod zero_for_none {
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    use super::Timestamp;
-
-    /// Writes the milliseconds since the epoch, or 0.
-    pub fn serialize<S: Serializer>(time: &Option<Timestamp>, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_i64(Timestamp::to_field(*time))
-    }
-
-    /// Reads both 0 and `null` as `None`.
-    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Timestamp>, D::Error> {
-        Ok(Option::deserialize(from)?.and_then(Timestamp::from_field))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -206,15 +189,12 @@ mod tests {
     #[test]
     fn files_contain_milliseconds() {
         #[derive(Debug, PartialEq, Serialize, Deserialize)]
-        struct Times(
-            Timestamp,
-            #[serde(with = "zero_for_none")] Option<Timestamp>,
-        );
+        struct Times(Timestamp, Option<Timestamp>);
 
         let time = Timestamp::from_millis(1500);
         for (times, text) in [
             (Times(time, Some(time)), "[1500,1500]"),
-            (Times(time, None), "[1500,0]"),
+            (Times(time, None), "[1500,null]"),
         ] {
             assert_eq!(serde_json::to_string(&times).unwrap(), text);
             assert_eq!(serde_json::from_str::<Times>(text).unwrap(), times);

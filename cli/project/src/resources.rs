@@ -245,7 +245,7 @@ impl Runner<'_> {
             Some(BackupSchedule {
                 destination: policy.destination(secret),
                 plan: policy.plan(),
-                project: Some(self.name.to_owned()),
+                project: self.name.to_owned(),
             })
         });
         let stored = self.engine.volumes().get(name)?;
@@ -333,18 +333,14 @@ pub(crate) fn missing(kind: &str, name: &str) -> Error {
 
 type Labels = BTreeMap<String, String>;
 
-/// A bridge with at most one plain subnet has the hash that earlier versions gave it.
 fn network_hash(network: &compose::Network, options: &BTreeMap<String, String>) -> String {
-    let subnets = &network.subnets;
-    let first = network.subnets.first();
-    let cidr = first.map(|subnet| subnet.cidr);
-    let gateway = first.and_then(|subnet| subnet.gateway);
-    let mut settings = serde_json::json!((network.internal, cidr, gateway, options));
-    let is_divided =
-        first.is_some_and(|subnet| subnet.ip_range.is_some() || !subnet.aux_addresses.is_empty());
-    if network.driver != Driver::Bridge || network.ipv6 || subnets.len() > 1 || is_divided {
-        settings = serde_json::json!((settings, network.driver, network.ipv6, subnets));
-    }
+    let settings = serde_json::json!((
+        network.driver,
+        network.internal,
+        network.ipv6,
+        &network.subnets,
+        options
+    ));
     desired::digest(settings.to_string().as_bytes())
 }
 

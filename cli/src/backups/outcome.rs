@@ -22,12 +22,8 @@ pub(crate) fn in_cluster(
     let ended = cluster_volumes::run_to_end(client, request)?;
     let results = &ended.operation.report.results;
     if results.is_empty() {
-        // No node has begun it, or an older version has done it.
-        let done = ended.require_success(client)?;
-        for (name, backup) in done.volumes.iter().zip(done.operation.report.backups) {
-            let of = BackupSubject::Volume(name.clone());
-            print(&success(&of, job, &backup.into()))?;
-        }
+        // No node has begun it.
+        ended.require_success(client)?;
         return Ok(0);
     }
     let mut code = 0;

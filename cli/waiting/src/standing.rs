@@ -60,9 +60,7 @@ pub(crate) fn of_deployment(view: &StackView, own: &OwnDeployment) -> WaitState 
             WaitOutcome::RolledBack(reasons)
         }
         DeploymentOutcome::Replaced => WaitOutcome::Replaced(reasons),
-        // During an upgrade, the leader may be of a version that records no results.
-        DeploymentOutcome::Unrecorded if is_newest => return WaitState::Live,
-        DeploymentOutcome::Unrecorded | DeploymentOutcome::Pending => {
+        DeploymentOutcome::Pending => {
             WaitOutcome::Replaced(vec![format!("replaced by deployment {}", own.number + 1)])
         }
     })
@@ -114,7 +112,7 @@ mod tests {
 
     #[test]
     fn the_record_decides_whatever_runs_now() {
-        use DeploymentOutcome::{Failed, Pending, Replaced, RolledBack, Succeeded, Unrecorded};
+        use DeploymentOutcome::{Failed, Pending, Replaced, RolledBack, Succeeded};
         let why = || vec!["why".to_owned()];
         for (outcome, expected) in [
             (Succeeded, WaitOutcome::Converged),
@@ -130,8 +128,7 @@ mod tests {
         assert_eq!(standing(Pending, 2, false), WaitState::Pending);
         assert_eq!(standing(Pending, 2, true), WaitState::Pending);
         assert_eq!(standing(Succeeded, 2, true), WaitState::Live);
-        assert_eq!(standing(Unrecorded, 2, false), WaitState::Live);
-        let overtaken = standing(Unrecorded, 3, false);
+        let overtaken = standing(Pending, 3, false);
         assert!(matches!(
             overtaken,
             WaitState::Ended(WaitOutcome::Replaced(_))

@@ -235,7 +235,7 @@ pub struct AppendRequest {
     /// The leader's longest round trip to a member, in milliseconds.
     #[prost(uint32, tag = "5")]
     pub round_trip_ms: u32,
-    /// The Raft ID of the member that it is meant for. Earlier versions leave it out.
+    /// The Raft ID of the member that it is meant for.
     #[prost(uint64, optional, tag = "50")]
     pub to: Option<u64>,
 }

@@ -10,7 +10,7 @@ use crate::error::IdentityError;
 use crate::peer::values;
 
 /// The organizational unit in the certificate of a deploy key. It is not a [`Role`](crate::Role),
-/// so all code that expects a node refuses it, also in older versions.
+/// so all code that expects a node refuses it.
 pub const DEPLOY_KEY_ROLE: &str = "mini-deploy-key";
 const PREFIX: &str = "MINIDEPLOY-1-";
 

@@ -9,8 +9,7 @@ const MAX_CLONES: usize = 8;
 /// A host that has the certificate of a node.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct NodeHost {
-    /// A random number that it draws at each boot, and doesn't keep on its disk. Older versions
-    /// always send 0.
+    /// A random number that it draws at each boot, and doesn't keep on its disk.
     #[prost(uint64, tag = "1")]
     pub boot_id: u64,
     /// The address from which its connection came, without port.

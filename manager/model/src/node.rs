@@ -273,7 +273,7 @@ pub struct Certificate {
     /// Beginning of its life.
     #[prost(message, required, tag = "5")]
     pub not_before: Timestamp,
-    /// SHA-256 of its public key, hexadecimal. It is empty if an earlier version has issued it.
+    /// SHA-256 of its public key, hexadecimal.
     #[prost(string, tag = "6")]
     pub key_digest: String,
 }

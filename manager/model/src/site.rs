@@ -205,11 +205,11 @@ pub struct CertificateSummary {
     pub issuer: String,
     /// When it expires; `None` if there is none yet.
     #[prost(message, optional, tag = "6")]
-    #[serde(rename = "end_ms", with = "spec::timestamp::zero_for_none")]
+    #[serde(rename = "end_ms")]
     pub ends_at: Option<Timestamp>,
     /// When the next attempt to obtain one is due; `None` for a secret.
     #[prost(message, optional, tag = "7")]
-    #[serde(rename = "renew_ms", with = "spec::timestamp::zero_for_none")]
+    #[serde(rename = "renew_ms")]
     pub renew_at: Option<Timestamp>,
     /// Whether a new one is needed now, and is likely to come soon.
     #[prost(bool, tag = "8")]

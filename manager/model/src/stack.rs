@@ -91,20 +91,18 @@ pub struct Deployment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum DeploymentOutcome {
-    /// A manager of an earlier version wrote the record, so only its `error` is known.
-    Unrecorded = 0,
     /// The result is not known yet.
-    Pending = 1,
+    Pending = 0,
     /// Its tasks work, and the tasks that they replace are gone.
-    Succeeded = 2,
+    Succeeded = 1,
     /// A service won't run without a change.
-    Failed = 3,
+    Failed = 2,
     /// Its tasks run, but the requests to one of its sites fail.
-    RequestsFailed = 4,
+    RequestsFailed = 3,
     /// A service has returned to an earlier revision.
-    RolledBack = 5,
+    RolledBack = 4,
     /// A later deployment or command came before the result was known.
-    Replaced = 6,
+    Replaced = 5,
 }
 
 impl DeploymentOutcome {
@@ -114,7 +112,7 @@ impl DeploymentOutcome {
             Self::Failed | Self::RequestsFailed => Some("failed"),
             Self::RolledBack => Some("rolled back"),
             Self::Replaced => Some("incomplete"),
-            Self::Unrecorded | Self::Pending | Self::Succeeded => None,
+            Self::Pending | Self::Succeeded => None,
         }
     }
 }
@@ -122,20 +120,12 @@ impl DeploymentOutcome {
 impl Deployment {
     /// Whether its result is still to be decided.
     pub fn is_pending(&self) -> bool {
-        match self.outcome() {
-            DeploymentOutcome::Pending => true,
-            DeploymentOutcome::Unrecorded => self.error.is_empty(),
-            _ => false,
-        }
+        self.outcome() == DeploymentOutcome::Pending
     }
 
     /// Whether a rollback may choose it.
     pub fn has_worked(&self) -> bool {
-        match self.outcome() {
-            DeploymentOutcome::Succeeded => true,
-            DeploymentOutcome::Unrecorded => self.error.is_empty(),
-            _ => self.recovered,
-        }
+        self.outcome() == DeploymentOutcome::Succeeded || self.recovered
     }
 
     /// Returns how it has ended and why, if it has not succeeded.

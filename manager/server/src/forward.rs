@@ -230,7 +230,6 @@ impl Gateway {
         headers.remove(metadata::CALLER_ROLE);
         headers.remove(metadata::CALLER_ADDRESS);
         headers.insert(metadata::CALLER_ACTOR, header(&caller.actor)?);
-        // An older leader refuses an unknown role, whereas it would ignore an unknown header.
         if let Some(id) = &caller.key {
             headers.insert(metadata::CALLER_NODE, header(id)?);
             headers.insert(metadata::CALLER_ROLE, header(identity::DEPLOY_KEY_ROLE)?);

@@ -192,10 +192,6 @@ impl Transport for RaftTransport {
         };
         match tokio::time::timeout(deadline, asking).await {
             Ok(Ok(reply)) => Ok(reply.into_inner().body),
-            // An earlier version knows no pings, but its refusal takes just as long.
-            Ok(Err(status)) if rpc == Rpc::Ping && status.code() == Code::Unimplemented => {
-                Ok(Bytes::new())
-            }
             Ok(Err(status)) => Err(failure(to, &status)),
             Err(_) => Err(TransportError::Broken(format!(
                 "{to} did not answer within {deadline:?}"

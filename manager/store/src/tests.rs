@@ -405,7 +405,7 @@ fn entries_and_snapshots_keep_their_format() {
     );
 }
 
-/// The format is still that of earlier versions. `GOLDEN=write` writes the expected bytes again,
+/// Checks that the format has not changed. `GOLDEN=write` writes the expected bytes again,
 /// for a new field.
 fn check_golden(name: &str, bytes: &[u8]) {
     let path = format!("{}/tests/golden/{name}.hex", env!("CARGO_MANIFEST_DIR"));

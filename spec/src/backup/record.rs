@@ -14,7 +14,7 @@ pub struct Backup {
     /// The ID of the backup: 64 hexadecimal digits.
     pub id: String,
     /// Counts the backups of a repository from 1, so that their order doesn't depend on clocks. It
-    /// is 0 for those that other programs or older versions have made.
+    /// is 0 for those that other programs have made.
     pub number: u64,
     /// The instant that it shows.
     #[serde(rename = "taken_ms")]

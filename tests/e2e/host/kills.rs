@@ -214,7 +214,7 @@ fn network_changes_can_be_killed_at_any_moment() {
     assert!(!is_connected());
     let before = 64 << 20;
     let asked = 104 << 20;
-    let limits = json!({"Limits": {"before": {"memory": before}, "asked": {"memory": asked}}});
+    let limits = json!({"Limits": {"before": {"memory": before}, "requested": {"memory": asked}}});
     std::fs::write(&note, limits.to_string()).expect("a note");
     assert_eq!(host.inspect("xx", "/HostConfig/Memory"), json!(asked));
     let files = ["memory.limit_in_bytes", "memory.max"];

@@ -1,6 +1,6 @@
 //! Links, subnets, driver options, IPv6 and macvlan on one host.
 
-use serde_json::{Map, json};
+use serde_json::json;
 use tests::Host;
 use tests::docker_socket::DockerSocket;
 use tests::peer::Peer;
@@ -32,11 +32,6 @@ fn a_link_names_a_container_for_one_other() {
     let image = host.busybox();
     let socket = DockerSocket::start(&host);
     host.minictl("network create own").ok();
-    // Earlier versions wrote definitions without these fields.
-    let path = host.data_root().join("networks/own.json");
-    let mut old: Map<_, _> = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
-    old.retain(|field, _| field != "subnets" && field != "settings");
-    std::fs::write(path, json!(old).to_string()).unwrap();
 
     start(
         &host,

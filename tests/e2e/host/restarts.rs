@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::wait::eventually;
 use tests::{Host, http};
 
@@ -33,12 +33,29 @@ fn in_long_backoff(host: &Host, image: &str, name: &str) {
         "due": "2026-01-01T00:00:00Z",
         "exit": { "exit_code": 1 },
     });
-    // These are the files of an earlier version, which are easier to forge than the stored state.
-    let directory = format!("data/containers/{}", id.ok().text());
-    host.write_file(&format!("{directory}/restart.json"), backoff.to_string());
-    host.write_file(&format!("{directory}/started"), "");
+    store_backoff(host, &id.ok().text(), backoff);
     host.write_file(&format!("flags/{name}"), "");
     wait_for_restarts(host, name, 21);
+}
+
+/// Replaces the backoff in the stored state of a container. Each line of that file has a checksum,
+/// a version and a state.
+fn store_backoff(host: &Host, id: &str, backoff: Value) {
+    let path = host.data_root().join(format!("containers/{id}/state"));
+    let mut slots = String::new();
+    for line in std::fs::read_to_string(&path).unwrap().trim().lines() {
+        let fields: Vec<&str> = line.trim().splitn(3, ' ').collect();
+        let mut state: Value = serde_json::from_str(fields[2]).unwrap();
+        state["backoff"] = backoff.clone();
+
+        let content = format!("{} {state}", fields[1]);
+        let line = format!("{} {content}\n", blake3::hash(content.as_bytes()));
+        slots += &format!("{line:4096}");
+    }
+
+    let draft = path.with_extension("draft");
+    std::fs::write(&draft, slots).unwrap();
+    std::fs::rename(draft, path).unwrap();
 }
 
 /// Kills the processes of this host whose command line contains `text`. Returns how many there

@@ -166,7 +166,7 @@ function drawCertificates() {
   const listed = [...certificates.values()].filter((it) => matches(it.name, ...it.services)).sort(byName);
   drawTable("#certificates", ["Names", "Used by", "Issuer", "Expires", "Status"], listed.map((it) => ({
     tone: it.problem ? ".failed" : "",
-    cells: [it.name, it.services.join(", "), it.issuer, it.end_ms && new Date(it.end_ms).toLocaleString(), it.problem || (it.is_pending ? "ordering" : "valid")],
+    cells: [it.name, it.services.join(", "), it.issuer, it.end_ms ? new Date(it.end_ms).toLocaleString() : "", it.problem || (it.is_pending ? "ordering" : "valid")],
   })));
 }
 

@@ -10,7 +10,7 @@ use api::overview::Subject;
 use api::v1::host_client::HostClient;
 use api::v1::host_reply::State as HostState;
 use api::v1::{Details, GetHostRequest, HistoryQuery, Overview, SubjectRef, WatchOverviewRequest};
-use diagnosis::{Kind, Problem};
+use diagnosis::Problem;
 use engine::Engine;
 use model::NodeRole;
 use spec::Timestamp;
@@ -298,13 +298,6 @@ impl Dashboard {
         self.0.state.send_modify(|state| {
             if let Some(list) = overview.problems.take() {
                 state.problems = list.into();
-            } else if overview.complete {
-                let cause = "its leader runs an earlier version, which sends no list of problems";
-                state.problems = vec![Problem::new(
-                    diagnosis::Subject::Cluster,
-                    Kind::Unchecked,
-                    cause,
-                )];
             }
             let sent_at = Timestamp::from_millis(overview.now_ms);
             state.clock_offset_ms = sent_at.as_millis() - now().as_millis();

@@ -21,7 +21,7 @@ pub(crate) fn find(
 ) -> io::Result<Option<String>> {
     let marked = marked(storage)?;
     let other = marked.iter().find(|id| *id != owner_id);
-    // Older versions have left no mark.
+    // A repository that another program has written or copied has no mark.
     let own = backups.iter().find(|backup| backup.owner_id == owner_id);
     let unmarked = own.or(backups.last()).map(|backup| &backup.owner_id);
     Ok(other.or(marked.first()).or(unmarked).cloned())

@@ -55,11 +55,8 @@ pub fn counters(engine: &Engine, service: &str) -> Result<Option<ServiceStats>, 
 pub fn probe(engine: &Engine, services: &[String]) -> Result<Vec<ServiceStats>, Error> {
     let stats = proxy::ask(engine, async |client| {
         let stats = client.stats().await?;
-        match client.probe(services.to_vec()).await {
-            // An ingress of an earlier version can't probe. The next change replaces it.
-            Ok(()) | Err(ingress::Error::Refused(_)) => Ok(stats),
-            Err(error) => Err(error),
-        }
+        client.probe(services.to_vec()).await?;
+        Ok(stats)
     })?;
     let all = stats.into_iter().flat_map(|stats| stats.services);
     Ok(all

@@ -71,10 +71,6 @@ pub struct Overlay {
     /// Whether its endpoints can't reach each other.
     #[serde(default)]
     pub isolated: bool,
-    /// Whether hosts without a slice reach only its published ports. That is not so in a snapshot
-    /// of an earlier version, which lacks [`Service::proxied_ports`].
-    #[serde(default)]
-    pub members_only: bool,
     /// The first 96 bits of its IPv6 addresses, which end in the IPv4 addresses; none if it has no
     /// IPv6.
     #[serde(default)]

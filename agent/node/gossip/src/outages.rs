@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Begins each message. No SWIM message begins this way, so older nodes ignore these.
+/// Begins each message. No SWIM message begins this way.
 const MARK: &[u8] = b"\x7foutages ";
 /// This many IDs of 25 characters fit into a datagram.
 const PER_MESSAGE: usize = 40;

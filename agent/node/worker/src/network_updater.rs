@@ -65,7 +65,7 @@ impl NetworkUpdater {
     }
 
     /// The managers have sent assignments: `assigned_state` is none where nothing has changed for
-    /// the network. A manager of a version that programs nothing sends no version.
+    /// the network. Version 0 leaves the version as it is.
     pub(crate) fn update(&self, version: u64, assigned_state: Option<AssignedState>) {
         self.assigned.send_modify(|assigned| {
             if let Some(assigned_state) = assigned_state {

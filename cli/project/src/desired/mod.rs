@@ -423,7 +423,7 @@ fn hash(spec: &RunSpec) -> String {
             *made = VolumeSpec::default();
         }
     }
-    // For the other drivers, the derived fields say everything, as they did in earlier versions.
+    // For the other drivers, the derived fields say everything.
     if !spec.container.log.driver.forwards() {
         spec.container.log = spec::log::LogConfig::default();
     }

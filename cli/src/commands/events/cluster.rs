@@ -30,13 +30,7 @@ pub(super) async fn past(
     let mut has_gap = false;
     loop {
         let page = client.connection().list_events(request);
-        let page = match page.await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                warn("the leader runs a version that keeps no history of events; upgrade it");
-                return Ok(selection.version);
-            }
-            page => page.map_err(|status| client.error(&status))?,
-        };
+        let page = page.await.map_err(|status| client.error(&status))?;
         for record in page.records {
             has_gap |= record.after_version > request.after_version;
             request.after_version = record.version;

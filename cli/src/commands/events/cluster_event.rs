@@ -153,7 +153,7 @@ fn action(what: What) -> &'static str {
     }
 }
 
-/// Managers of earlier versions send no time, and removed objects don't have that of their removal.
+/// Returns the time of an event, or else that of its object's last change.
 fn time(event: &WatchEvent, meta: Meta, now: Timestamp) -> Timestamp {
     let changed_at = (event.what() != What::Removed).then_some(meta.updated_at);
     let known = spec::Timestamp::from_field(event.at_ms).or(changed_at);

@@ -46,10 +46,7 @@ fn in_cluster(args: &BackupsArgs, client: &Client) -> Result<Listed, Failure> {
             Timestamp::from_field(summary.verified_ms),
             Timestamp::from_field(summary.drilled_ms),
         ),
-        // An older manager doesn't say.
-        owner_id: Some(summary.backup_owner)
-            .filter(|id| !id.is_empty())
-            .unwrap_or(volume_id),
+        owner_id: summary.backup_owner,
     })
 }
 

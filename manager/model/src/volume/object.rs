@@ -135,10 +135,10 @@ pub struct LocalCopies {
     #[prost(string, optional, tag = "9")]
     pub unleased_writer: Option<String>,
     /// Whether every task that writes to the live volume has a lease, and every container that is
-    /// started will. Older versions don't say.
+    /// started will.
     #[prost(bool, optional, tag = "10")]
     pub requires_leases: Option<bool>,
-    /// The lineage of the live volume. Older versions don't say.
+    /// The lineage of the live volume.
     #[prost(message, optional, tag = "11")]
     pub lineage: Option<StoredLineage>,
     /// The [expected marks](super::ExpectedMarks) that the live volume lacks.

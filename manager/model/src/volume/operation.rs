@@ -280,7 +280,7 @@ pub struct StepReport {
     /// The backups that it has listed, oldest first.
     #[prost(message, repeated, tag = "8")]
     pub backups: Vec<StoredBackup>,
-    /// How the work on the backups of each volume has gone. Older versions don't say.
+    /// How the work on the backups of each volume has gone.
     #[prost(message, repeated, tag = "9")]
     pub results: Vec<BackupResult>,
     /// How fast it sends; 0 if that is not known yet.

@@ -169,7 +169,7 @@ pub struct BackupAccess {
     /// The password and the keys.
     #[prost(message, required, tag = "2")]
     pub secret: SecretSpec,
-    /// The volume that they were made of. Older versions leave it empty.
+    /// The volume that they were made of.
     #[prost(message, required, tag = "3")]
     pub volume: Volume,
     /// How they have gone.
@@ -178,7 +178,7 @@ pub struct BackupAccess {
     /// The nested volumes of the volume that is backed up or restored.
     #[prost(message, repeated, tag = "5")]
     pub nested: Vec<NestedMount>,
-    /// The [ID under which they are written](Volume::backup_owner). Older versions leave it empty.
+    /// The [ID under which they are written](Volume::backup_owner).
     #[prost(string, tag = "6")]
     pub owner_id: String,
     /// The tasks whose containers a drill may copy, because they were deployed with the policy.

@@ -41,7 +41,7 @@ pub(super) fn check(
             ));
         }
     }
-    // A service that an earlier version has accepted can still be scaled and updated.
+    // A conflict that has arisen since must not keep a service from being scaled or updated.
     if view
         .services()
         .named(&spec.name)

@@ -1,8 +1,8 @@
 //! Keeps the keys that open the cluster's state away from stacks and workers.
 //!
 //! [`check_changes`] refuses to give such a key to a service, and [`check_backups`] refuses to make
-//! a key of something that a service may have. A state from an earlier version can break this rule.
-//! [`update`] then records which keys others may know, until each of them has been replaced.
+//! a key of something that a service may have. If a stored state breaks this rule anyway,
+//! [`update`] records which keys others may know, until each of them has been replaced.
 
 mod search;
 #[cfg(test)]

@@ -226,6 +226,7 @@ fn the_images_of_the_last_two_deployments_are_needed() {
             id: model::Deployment::id_of("shop", number),
             stack_id: "shop".to_owned(),
             number,
+            outcome: model::DeploymentOutcome::Succeeded.into(),
             ..Default::default()
         };
         deployment.spec.services.push(service);

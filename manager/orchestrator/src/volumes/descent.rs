@@ -30,8 +30,8 @@ pub(super) fn expected_marks(view: &View, volume: &Volume) -> Vec<StoredMark> {
     of_copies.chain(volume.backup_mark).collect()
 }
 
-/// Says how the replica of a node is related to the volume, by the last reports. What an older
-/// version has made or keeps has no marks, and counts as an ancestor.
+/// Says how the replica of a node is related to the volume, by the last reports. A replica
+/// without marks counts as an ancestor.
 pub(super) fn relation(view: &View, volume: &Volume, holding: &LocalCopies) -> Relation {
     let home = volume.on(&volume.node_id);
     let mark = holding.replica.and_then(|replica| replica.mark);

@@ -512,10 +512,6 @@ impl<'a> Step<'a> {
             (None, Err(failure)) => history.note_damage(failure, self.now),
             (None, Ok(_)) => {}
         }
-        // An older version has made a backup, and has not read it back.
-        if self.known.kind() == Backup && result.is_none() && outcome.is_ok() {
-            history.last_good = self.operation.taken_at;
-        }
         history
     }
 

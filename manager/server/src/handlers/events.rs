@@ -110,8 +110,6 @@ async fn from_leader(
 
     match timeout(LEADER_TIMEOUT, control.list_events(request)).await {
         Ok(Ok(reply)) => Ok(Some(reply.into_inner().records)),
-        // It is of an earlier version.
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(None),
         Ok(Err(status)) => Err(status),
         Err(_) => Err(Status::unavailable("the leader does not answer")),
     }

@@ -87,8 +87,7 @@ pub async fn refuse_beside_majority(manager: &Manager) -> Result<(), Status> {
             break;
         }
         let attempts = ask_all(manager, &voters, Some(status.max_wait)).await;
-        // An earlier version doesn't try, so it has to be trusted.
-        let commits = |answer: &DescribeReply| answer.commits != Some(false);
+        let commits = |answer: &DescribeReply| answer.commits == Some(true);
         if attempts.iter().flatten().any(commits) {
             return Err(Status::failed_precondition(format!(
                 "this cluster has not lost its quorum: {answering} of the {} managers answer, and {} are enough. Two clusters would run every service twice; \

@@ -56,8 +56,7 @@ fn check(node: &Node, former: &FormerCertificate, token: NodeRole) -> Result<(),
 /// only know of an earlier one.
 fn is_last(former: &FormerCertificate, known: &Certificate) -> bool {
     let is_newer = spec::Timestamp::from(former.peer.not_before) > known.not_before;
-    former.key_digest == known.key_digest
-        || (former.is_trusted && (former.peer.serial == known.serial || is_newer))
+    former.key_digest == known.key_digest || (former.is_trusted && is_newer)
 }
 
 #[cfg(test)]
@@ -73,7 +72,7 @@ mod tests {
         for (key, second, is_trusted, role, token, state, returns) in [
             ("last", 5, true, Worker, Worker, Down, true),
             ("last", 5, false, Worker, Worker, Down, true),
-            ("unrecorded", 5, true, Worker, Worker, Down, true),
+            ("other", 5, true, Worker, Worker, Down, false),
             ("later", 6, true, Worker, Worker, Down, true),
             ("earlier", 4, true, Worker, Manager, Down, false),
             ("forged", 5, false, Worker, Worker, Down, false),

@@ -154,7 +154,7 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "",
             has_command: true,
         }),
-        Kind::ExposedKey => Excused("it needs the state of an earlier version; see rights/cluster_keys.rs"),
+        Kind::ExposedKey => Excused("it needs a forged state; see rights/cluster_keys.rs"),
         Kind::Daemon => Excused("a node lags only after 30 s of an update; see bad_nodes.rs"),
         Kind::Log | Kind::Record | Kind::Setup | Kind::Unchecked => Excused("they are on the list of each host"),
         Kind::RolledBack => Excused("this notice has a test of its own"),

@@ -103,7 +103,7 @@ fn a_shared_password_is_a_problem_until_all_keys_are_replaced() {
     root(UP).ok();
     wait_for_volume(&cluster, "shop_data", |row| row["Status"] == "in use");
 
-    // Makes the state that an earlier version allowed, by editing a backup and its checksum.
+    // Makes a state that requests would be refused for, by editing a backup and its checksum.
     root(&format!(
         "minictl volume backup shop_data; minictl cluster update --autolock=true
         {SCHEDULE} cluster.env; minictl cluster backup -o safe

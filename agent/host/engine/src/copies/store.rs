@@ -71,7 +71,7 @@ pub enum Origin {
 #[serde(default)]
 pub struct CopyInfo {
     /// The instant that it shows; `None` if it is incomplete or damaged.
-    #[serde(rename = "taken_ms", with = "spec::timestamp::zero_for_none")]
+    #[serde(rename = "taken_ms")]
     pub taken_at: Option<Timestamp>,
     /// The reason why the copy exists.
     pub origin: Origin,

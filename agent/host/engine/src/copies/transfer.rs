@@ -81,16 +81,13 @@ struct Offer {
     /// The ID of each volume, and the checksum of what the sender has sent last.
     volumes: Vec<(String, Option<String>)>,
     /// The instant that the result shows; `None` if containers are writing.
-    #[serde(rename = "taken_ms", with = "spec::timestamp::zero_for_none")]
+    #[serde(rename = "taken_ms")]
     taken_at: Option<Timestamp>,
     /// The generation of each volume, by its ID.
-    #[serde(default)]
     generations: BTreeMap<String, u64>,
-    /// The lineage of each volume, by its ID. Older versions send none.
-    #[serde(default)]
+    /// The lineage of each volume, by its ID.
     lineages: BTreeMap<String, Lineage>,
     /// The provenance of each volume that has one, by its ID.
-    #[serde(default)]
     provenances: BTreeMap<String, Provenance>,
 }
 
@@ -107,9 +104,7 @@ impl Offer {
         let why = match self.lineages.get(&volume.id()) {
             Some(lineage) if lineage.may_overwrite(mark) => return Ok(()),
             Some(_) => "the copy has writes that the volume lacks",
-            // The volume has moved to a node that is not upgraded yet.
-            None if self.generation(volume) > mark.generation => return Ok(()),
-            None => "the volume's node has gone back to an older version of mini; upgrade it",
+            None => "the sender has left out the lineage of the volume",
         };
         Err(refusal("overwrite the copy of", volume, why))
     }

@@ -74,14 +74,8 @@ fn log_config(spec: &RunSpec) -> Value {
     if *log != LogConfig::default() {
         return json!({ "Type": log.driver, "Config": log.options });
     }
-    // Records of earlier versions have only the parsed values.
-    let size = spec.container.log_max_size;
-    let files = spec.container.log_max_files;
-    let mut options = BTreeMap::new();
-    options.extend(size.map(|size| ("max-size", size.to_string())));
-    options.extend(files.map(|files| ("max-file", files.to_string())));
     // docker-py only reads the logs of drivers that it knows.
-    json!({ "Type": if spec.container.discard_logs { "none" } else { "json-file" }, "Config": options })
+    json!({ "Type": if spec.container.discard_logs { "none" } else { "json-file" }, "Config": {} })
 }
 
 fn mount(mount: &MountSpec) -> Value {

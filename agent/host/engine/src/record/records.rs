@@ -206,6 +206,8 @@ mod tests {
     use super::*;
     use crate::config::Config;
     use crate::record::ExitStatus;
+    use crate::record::lifecycle::stored::StoredState;
+    use crate::record::lifecycle::{Input, StartedBy};
     use sys::files::Durable;
 
     fn layout(root: &std::path::Path) -> Layout {
@@ -293,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_exit_file_of_an_earlier_version_tells_the_state() {
+    fn the_exit_file_ends_a_run_even_if_it_is_damaged() {
         let dir = tempfile::tempdir().unwrap();
         let layout = layout(dir.path());
         let runtime = Runtime::new(layout.runtime());
@@ -302,19 +304,20 @@ mod tests {
         let record = find(&layout, "web").unwrap();
         let state = || observe::state(&layout, &runtime, &record).unwrap();
         assert_eq!(state().status, Status::Created);
-        let mut exit = ExitStatus {
-            exit_code: 127,
-            error: Some("no such file".to_owned()),
+
+        let mut stored = StoredState::open(&layout, &record).unwrap();
+        stored.apply(Input::Launching(StartedBy::Person)).unwrap();
+        let exit = ExitStatus {
+            exit_code: 3,
+            started_at: Some(jiff::Timestamp::UNIX_EPOCH),
             ..ExitStatus::default()
         };
         json::write(&layout.exit(&id), &exit, Durable::No).unwrap();
         assert_eq!(
             (state().status, state().exit_code),
-            (Status::Created, Some(127))
+            (Status::Exited, Some(3))
         );
-        exit.started_at = Some(jiff::Timestamp::UNIX_EPOCH);
-        json::write(&layout.exit(&id), &exit, Durable::No).unwrap();
-        assert_eq!(state().status, Status::Exited);
+
         // As a power failure leaves it.
         for bytes in [&b""[..], &[0; 4096]] {
             fs::write(layout.exit(&id), bytes).unwrap();

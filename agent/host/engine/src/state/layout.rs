@@ -114,11 +114,6 @@ impl Layout {
         self.run.join("operations")
     }
 
-    /// Earlier versions kept this file from the start to the cleanup.
-    pub(crate) fn started_mark(&self, id: &str) -> PathBuf {
-        self.container(id).join("started")
-    }
-
     /// Exists if the container's files are not synced to the disk.
     pub(crate) fn temporary_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("temporary")
@@ -127,16 +122,6 @@ impl Layout {
     /// Exists while the container must not be removed, and contains the reason.
     pub(crate) fn protected_mark(&self, id: &str) -> PathBuf {
         self.container(id).join("protected")
-    }
-
-    /// Earlier versions kept this file from a stop by a person to the next start.
-    pub(crate) fn stopped_mark(&self, id: &str) -> PathBuf {
-        self.container(id).join("stopped")
-    }
-
-    /// Earlier versions kept the number of restarts and the latest delay here.
-    pub(crate) fn backoff(&self, id: &str) -> PathBuf {
-        self.container(id).join("restart.json")
     }
 
     pub(crate) fn trial_lock(&self, id: &str) -> PathBuf {

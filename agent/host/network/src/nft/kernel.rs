@@ -9,7 +9,6 @@ use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 
 use super::delta::delta;
-use super::metadata;
 use super::ruleset::Ruleset;
 use super::table::{self, Datum, Element, NAME, Table};
 use super::wire::{self, Attributes, Batch, DUMP, Family, Kind};
@@ -149,12 +148,7 @@ impl Nft {
                 return Ok(false);
             }
         }
-        // The table of an earlier version lacks this set, and the rules that came with it.
-        self.has_key(
-            NAME,
-            metadata::SERVICES,
-            vec![Datum::Address(metadata::USUAL)],
-        )
+        Ok(true)
     }
 
     /// Whether a set or map of our table has this key.

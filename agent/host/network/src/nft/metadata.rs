@@ -12,12 +12,12 @@ use crate::model::{Driver, Endpoint, Network};
 use crate::names::OUR_LINKS;
 
 /// The set of the services' addresses.
-pub(super) const SERVICES: &str = "metadata";
+const SERVICES: &str = "metadata";
 const ALLOWED: &str = "metadata_allowed";
 const JUDGE: &str = "to-metadata";
 
 /// The address that most clouds use.
-pub(super) const USUAL: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 169, 254));
+const USUAL: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 169, 254));
 const ADDRESSES: [IpAddr; 14] = [
     USUAL,
     // AWS: instances, ECS and EKS.

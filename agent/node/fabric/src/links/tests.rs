@@ -18,7 +18,6 @@ fn fabric(slices: &[(&str, u32)], peers: &[u32]) -> Fabric {
     };
     let front = Overlay {
         isolated: false,
-        members_only: false,
         subnet: "10.20.0.0/16".parse().unwrap(),
         ipv6: None,
         internal: false,

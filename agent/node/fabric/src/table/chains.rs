@@ -44,9 +44,7 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
         leave(fabric),
         postrouting(),
     ]);
-    if visitors::are_checked(fabric) {
-        chains.push(visitors::chain());
-    }
+    chains.push(visitors::chain());
     for (bridge, network) in local_networks(fabric) {
         chains.push(sources(bridge, network, fabric.own.number));
         chains.push(destinations(bridge, network));
@@ -410,9 +408,7 @@ fn forward(fabric: &Fabric) -> Chain {
             ],
         ]);
     }
-    if visitors::are_checked(fabric) {
-        rules.extend(visitors::jumps(fabric));
-    }
+    rules.extend(visitors::jumps(fabric));
     rules.extend([
         vec![Clause::LinksIn(INSIDE), Clause::Accept],
         vec![

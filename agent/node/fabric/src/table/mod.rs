@@ -148,9 +148,7 @@ fn of_one_family(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
             private_ports(fabric),
         ));
     }
-    if visitors::are_checked(fabric) {
-        sets.extend(visitors::sets(fabric));
-    }
+    sets.extend(visitors::sets(fabric));
     sets.extend(peers(fabric));
     sets.extend(balance.sets(fabric, departed));
     sets.extend([

@@ -21,7 +21,6 @@ pub(crate) fn overlay(number: u32, hosts: &[u32], bridge: Option<&str>) -> Overl
     let slice = |host: &u32| (format!("10.{number}.{host}.0/24").parse().unwrap(), *host);
     Overlay {
         isolated: false,
-        members_only: true,
         subnet: format!("10.{number}.0.0/16").parse().unwrap(),
         ipv6: None,
         internal: false,

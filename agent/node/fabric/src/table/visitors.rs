@@ -23,11 +23,6 @@ const MEMBERS: &str = "members";
 const PUBLISHED: &str = "published";
 const UNPUBLISHED: &str = "unpublished";
 
-/// Returns whether the table has these rules.
-pub(super) fn are_checked(fabric: &Fabric) -> bool {
-    fabric.networks.values().all(|network| network.members_only)
-}
-
 /// Returns the rules that send the new connections of other hosts to [`chain`].
 pub(super) fn jumps(fabric: &Fabric) -> impl Iterator<Item = Vec<Clause>> {
     transports(fabric).map(|transport| {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Probe;
 
-/// Begins each message. No SWIM message begins this way, so older nodes ignore these.
+/// Begins each message. No SWIM message begins this way.
 const MARK: &[u8] = b"\x7fpath ";
 
 /// A message about the path between two nodes.

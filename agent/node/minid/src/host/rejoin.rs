@@ -75,12 +75,6 @@ impl Host {
         let issued =
             join::request_readmission(&request.token, &managers, description, former).await?;
         let reply = issued.reply;
-        if reply.node_id != member.peer().node_id {
-            return Err(Status::failed_precondition(format!(
-                "the managers run an earlier version, and took this host for a new node: run `minictl node rm {}` there, upgrade them, and try again",
-                reply.node_id
-            )));
-        }
 
         member
             .change_state(|state| state.managers = managers)

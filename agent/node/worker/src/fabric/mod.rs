@@ -260,7 +260,6 @@ impl AssignedState {
                 internal: network.spec.internal,
                 encrypted: network.spec.encrypted,
                 isolated: network.spec.name == model::network::INGRESS,
-                members_only: true,
                 slices: slices.collect(),
                 bridge: is_here.then(|| overlay_bridge(id)),
             };

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use api::v1::Problem;
 use ingress::{Config, Service, Task, TaskNames};
 use model::{EndpointState, PublishMode, ServiceEndpoints, http};
-use spec::own_ports::check_for_ingress;
 
 use super::AssignedState;
 
@@ -33,10 +32,7 @@ impl AssignedState {
             let (name, Some(&port)) = (&service.name, ports.keys().last()) else {
                 continue;
             };
-            // Managers of an earlier version have accepted such ports.
-            let allowed = ports.keys().copied().try_for_each(check_for_ingress);
             let reason = match http::rules(&service.options) {
-                Ok(_) if let Err(error) = allowed => Some(error.to_string()),
                 Ok(sites) => config.add(
                     Service {
                         name,

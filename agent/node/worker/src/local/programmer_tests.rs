@@ -69,7 +69,6 @@ fn network_state() -> Arc<DesiredNetworkState> {
     };
     let overlay = Overlay {
         isolated: false,
-        members_only: false,
         subnet: "10.9.0.0/16".parse().unwrap(),
         ipv6: None,
         internal: false,

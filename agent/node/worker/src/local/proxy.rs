@@ -109,7 +109,6 @@ impl Proxy {
 
     /// Has the proxy probe some services. One that can't counts no probes, which the leader sees.
     pub(super) async fn probe(&self, services: Vec<String>) {
-        // An older proxy closes a connection on which it gets this request.
         let probed = async {
             let mut client = Client::connect(&self.0.socket, Source::Cluster).await?;
             client.probe(services).await

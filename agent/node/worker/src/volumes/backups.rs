@@ -106,18 +106,14 @@ fn carry_out(
 
 /// Returns the volumes whose backups a step needs; at least one.
 fn protected(order: &StepOrder) -> engine::Result<Vec<BackupTarget>> {
-    let convert = |(access, volume): (&BackupAccess, &model::Volume)| {
+    let convert = |access: &BackupAccess| {
         let nested = access.nested.iter().map(|nested| NestedVolume {
             path: (&nested.path).into(),
             volume: local(&nested.volume),
         });
-        // An older leader doesn't name the volume.
-        let is_named = !access.volume.name.is_empty();
-        let volume = local(if is_named { &access.volume } else { volume });
-        let owner_id = Some(access.owner_id.clone()).filter(|id| !id.is_empty());
         BackupTarget {
-            owner_id: owner_id.unwrap_or_else(|| volume.id()),
-            volume,
+            owner_id: access.owner_id.clone(),
+            volume: local(&access.volume),
             nested: nested.collect(),
             destination: access.policy.destination(&access.secret),
             plan: access.policy.plan(),
@@ -125,12 +121,7 @@ fn protected(order: &StepOrder) -> engine::Result<Vec<BackupTarget>> {
             author: Author::Tasks(access.drill_task_ids.clone()),
         }
     };
-    let volumes: Vec<_> = order
-        .backups
-        .iter()
-        .zip(&order.volumes)
-        .map(convert)
-        .collect();
+    let volumes: Vec<_> = order.backups.iter().map(convert).collect();
     let mut count = volumes.len();
     if order.request.kind() == OperationKind::Restore {
         count += volumes.iter().map(|one| one.nested.len()).sum::<usize>();

@@ -90,14 +90,7 @@ pub(super) fn of_cluster(view: &View, nodes: &[NodeView]) -> Vec<Problem> {
     let undelivered = view
         .alerting()
         .filter(|alerting| alerting.failing)
-        .map(|alerting| {
-            let cause = match alerting.error.as_str() {
-                // An earlier version has stored it.
-                "" => "alerts are not delivered; `minictl alert status` says why",
-                error => error,
-            };
-            Problem::new(Subject::Cluster, Kind::Webhook, cause)
-        });
+        .map(|alerting| Problem::new(Subject::Cluster, Kind::Webhook, &alerting.error));
     quorum::check(managers.count(), reachable)
         .into_iter()
         .chain(undelivered)

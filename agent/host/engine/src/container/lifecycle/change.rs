@@ -26,7 +26,6 @@ pub(crate) enum Change {
         /// All limits as they were before the change.
         before: Box<Resources>,
         /// The limits that were requested.
-        #[serde(rename = "asked")]
         requested: Box<Resources>,
     },
 }

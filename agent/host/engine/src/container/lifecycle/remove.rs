@@ -246,12 +246,7 @@ pub(crate) fn remove_incomplete(base: &Base, id: &str) -> Result<()> {
         return locked(base, &mut state, volumes);
     }
     // If it has only lost its record, its volumes may have data.
-    let traces = [
-        layout.removed_record(id),
-        layout.state(id),
-        layout.started_mark(id),
-        layout.exit(id),
-    ];
+    let traces = [layout.removed_record(id), layout.state(id), layout.exit(id)];
     remove_without_record(base, id, !traces.iter().any(|path| path.exists()))
 }
 

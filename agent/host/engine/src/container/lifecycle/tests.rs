@@ -21,6 +21,12 @@ struct Fixture {
     dir: tempfile::TempDir,
 }
 
+/// Stores that a container runs, without starting a process.
+fn begin_run(engine: &Engine, record: &crate::Record) {
+    let mut stored = StoredState::open(&engine.base.layout, record).unwrap();
+    stored.apply(Input::Launching(StartedBy::Person)).unwrap();
+}
+
 /// An engine with one image, `app`; `None` if skipped.
 fn fixture() -> Option<Fixture> {
     if !testkit::has(testkit::Need::Privileges) {
@@ -271,7 +277,7 @@ fn what_a_death_leaves_is_healed() {
     let run = engine.base.layout.run_container(made.id());
     fs::create_dir(&run).unwrap();
     fs::write(run.join("monitor.lock"), "").unwrap();
-    fs::write(engine.base.layout.started_mark(made.id()), "").unwrap();
+    begin_run(&engine, &made.record);
     assert!(engine.containers().get("gone").is_err());
 
     let report = engine.heal().unwrap();
@@ -295,7 +301,7 @@ fn what_a_death_leaves_is_healed() {
     );
 
     // The host went down while it ran.
-    fs::write(engine.base.layout.started_mark(made.id()), "").unwrap();
+    begin_run(&engine, &made.record);
     fs::write(engine.base.layout.boot_mark(), "another boot").unwrap();
     assert_eq!(engine.heal().unwrap().healed, [made.id()]);
     assert_eq!(
@@ -320,7 +326,7 @@ fn a_late_exit_command_leaves_a_container_that_restart_has_kept() {
     let run = engine.base.layout.run_container(id);
     fs::create_dir(&run).unwrap();
     fs::write(engine.base.layout.monitor_lock(id), "").unwrap();
-    fs::write(engine.base.layout.started_mark(id), "").unwrap();
+    begin_run(&engine, &record);
 
     stop::stop(&engine.base, &record, Some(0), DesiredState::Restarted).unwrap();
     remove::cleanup(&engine.base, id).unwrap();

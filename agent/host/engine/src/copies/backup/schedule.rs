@@ -5,7 +5,6 @@ use spec::backup::{BackupJob, Destination, History, Outcome, Plan};
 use sys::files::Durable;
 
 use super::job::{Author, BackupTarget};
-use crate::COMPOSE_PROJECT_LABEL;
 use crate::copies::handle::{Backups, Copies};
 use crate::copies::store::{Place, now};
 use crate::error::{Error, Result};
@@ -24,9 +23,8 @@ pub struct BackupSchedule {
     /// The plan that says when backups are made.
     #[serde(flatten)]
     pub plan: Plan,
-    /// The project whose compose file has the schedule. Earlier versions did not store it; the
-    /// project that has created the volume is then assumed.
-    pub project: Option<String>,
+    /// The project whose compose file has the schedule.
+    pub project: String,
 }
 
 /// A schedule, and how it has gone.
@@ -89,9 +87,7 @@ impl Backups<'_> {
     pub fn pause(&self, volume: &Volume, project: &str) -> Result<bool> {
         let _guard = Lock::wait(&self.base.layout.volumes())?;
         let known = self.scheduled(volume)?;
-        let Some(mut known) =
-            known.filter(|known| known.schedule.project.as_deref() == Some(project))
-        else {
+        let Some(mut known) = known.filter(|known| known.schedule.project == project) else {
             return Ok(false);
         };
 
@@ -118,10 +114,9 @@ impl Backups<'_> {
         };
         let plan = scheduled.as_ref().map(|known| known.schedule.plan.clone());
         let plan = plan.unwrap_or_default();
-        let project = scheduled.as_ref().and_then(|known| {
-            let creator = volume.labels.get(COMPOSE_PROJECT_LABEL);
-            known.schedule.project.as_ref().or(creator).cloned()
-        });
+        let project = scheduled
+            .as_ref()
+            .map(|known| known.schedule.project.clone());
         let same = scheduled.filter(|known| known.schedule.destination.has_place_of(&destination));
         Ok(Some(BackupTarget {
             nested: self.nested_volumes(&volume, &plan.without)?,

@@ -4,7 +4,6 @@
 //! the [next step](Lifecycle::next_step) until none is left. The steps follow from the state alone
 //! and may be repeated, so any process can finish an operation whose caller has died.
 
-mod earlier;
 mod file;
 pub(crate) mod stored;
 #[cfg(test)]

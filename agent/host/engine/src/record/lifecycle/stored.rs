@@ -11,7 +11,7 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 use sys::files::{self, Durable};
 
-use super::{DesiredState, Input, Lifecycle, Step, earlier, file};
+use super::{DesiredState, Input, Lifecycle, Step, file};
 use crate::error::{Error, Result};
 use crate::host;
 use crate::record::{Record, exit_file, restart, short};
@@ -47,7 +47,6 @@ struct Loaded {
 enum Source {
     Disk,
     RunRoot,
-    EarlierVersion,
 }
 
 impl<'a> StoredState<'a> {
@@ -152,7 +151,6 @@ impl<'a> StoredState<'a> {
         // Caches of containers go by this time.
         File::open(self.layout.container(id))?.set_modified(SystemTime::now())?;
         if self.loaded.source != Source::Disk {
-            earlier::remove(self.layout, id)?;
             files::remove(&self.layout.unsaved_state(id))?;
         }
         Ok(())
@@ -164,26 +162,12 @@ fn load(layout: &Layout, id: &str) -> Result<Loaded> {
         return Ok(unsaved);
     }
 
-    let path = layout.state(id);
-    let stored = load_file(&path, Source::Disk)?;
-    let of_earlier = earlier::read(layout, id, stored.as_ref().map(|stored| &stored.state))?;
-    // Another process may have just moved the earlier files into the stored state.
-    if stored.is_none()
-        && let Some(moved) = load_file(&path, Source::Disk)?
-    {
-        return Ok(moved);
-    }
-
-    let mut loaded = stored.unwrap_or(Loaded {
+    let stored = load_file(&layout.state(id), Source::Disk)?;
+    Ok(stored.unwrap_or(Loaded {
         state: Lifecycle::default(),
         version: 0,
         source: Source::Disk,
-    });
-    if let Some(state) = of_earlier {
-        loaded.state = state;
-        loaded.source = Source::EarlierVersion;
-    }
-    Ok(loaded)
+    }))
 }
 
 fn load_file(path: &Path, source: Source) -> Result<Option<Loaded>> {

@@ -231,7 +231,6 @@ fn fabric_of(count: u32, networks: &[(&str, &str)]) -> Fabric {
         };
         Overlay {
             isolated: false,
-            members_only: true,
             subnet,
             ipv6: None,
             internal: false,
