@@ -113,6 +113,7 @@ macro_rules! ordinary_failures {
 
 ordinary_failures!(
     InvalidTime,
+    client::acknowledged::Error,
     model::ContainerError,
     model::HostIpError,
     provision::Error,
@@ -127,11 +128,7 @@ ordinary_failures!(
 );
 
 #[cfg(target_os = "linux")]
-impl From<engine::Error> for Failure {
-    fn from(error: engine::Error) -> Self {
-        Failure::of(&error)
-    }
-}
+ordinary_failures!(alerts::Error, engine::Error);
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {

@@ -11,7 +11,6 @@
 // Those modules also have items that only the others use. The build for Linux finds unused ones.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
-mod acknowledged;
 #[cfg(target_os = "linux")]
 mod archive_file;
 mod arguments;

@@ -179,7 +179,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("compose", &["model", "spec"]),
     ("console", &["spec"]),
-    ("client", &["api", "identity", "model"]),
+    ("client", &["api", "diagnosis", "identity", "model", "spec"]),
     (
         "remote",
         &[
@@ -199,6 +199,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &["api", "client", "console", "model", "remote"],
     ),
     ("watcher", &[]),
+    (
+        "alerts",
+        &["api", "client", "console", "diagnosis", "model", "spec"],
+    ),
     ("waiting", &["api", "client", "console", "model"]),
     (
         "project",
@@ -215,6 +219,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
+            "alerts",
             "api",
             "backup",
             "builder",
@@ -227,7 +232,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "docker-objects",
             "dockerfile",
             "engine",
-            "telemetry",
             "identity",
             "lab",
             "model",
@@ -238,6 +242,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "remote",
             "sites",
             "spec",
+            "telemetry",
             "waiting",
         ],
     ),

@@ -2,7 +2,6 @@
 
 use clap::Subcommand;
 use remote::Named;
-use serde::{Deserialize, Serialize};
 
 use crate::arguments::reach::Reach;
 
@@ -48,10 +47,8 @@ pub(crate) struct CheckArgs {
     pub(crate) cluster: bool,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Format {
-    #[default]
     Json,
     Slack,
     Ntfy,

@@ -5,6 +5,7 @@
 //! [`Target`] finds the daemon that the user has named, and [`Client`] has one method for each
 //! request. The crate prints nothing, and decides nothing about the cluster.
 
+pub mod acknowledged;
 mod dial;
 mod endpoint;
 mod error;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use diagnosis::{Kind, Problem};
-use spec::Timestamp;
+use alerts::{Error, Selector, Store};
+use client::acknowledged::name_of;
+use diagnosis::Problem;
 use spec::duration::rough;
 
-use super::store::Store;
-use crate::acknowledged::{Acknowledgement, name_of};
+use super::scope::problems_for;
 use crate::arguments::alert::AckArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -16,33 +16,22 @@ use crate::invocation::Invocation;
 pub(crate) fn ack(args: &AckArgs, invocation: &Invocation) -> Outcome {
     let store = args.scope.open(invocation)?;
     let duration = Duration::from_millis(args.duration_ms);
+    let subject = &args.subject;
+    let selector = Selector {
+        subject,
+        kind: args.kind.as_deref(),
+    };
     if duration.is_zero() {
-        return withdraw(args, &store);
+        alerts::withdraw(&store, selector)?;
+        print(&format!("The acknowledgement for {subject} is withdrawn\n"))?;
+        return Ok(0);
     }
 
-    let mut problems = store.problems(invocation)?;
-    // A check that has failed may hide any other problem.
-    problems.retain(|problem| problem.kind != Kind::Unchecked);
-    let chosen: Vec<&Problem> = problems
-        .iter()
-        .filter(|problem| is_named(args, name_of(&problem.subject), problem.kind.name()))
-        .collect();
-    if chosen.is_empty() {
-        return Err(no_such_problem(args, &problems, &store));
-    }
-
-    let until = Timestamp::from(jiff::Timestamp::now()) + duration;
-    store.change_acknowledged(|entries| {
-        for problem in &chosen {
-            entries.retain(|entry| !entry.covers(problem));
-            entries.push(Acknowledgement {
-                noun: problem.subject.noun().to_owned(),
-                name: args.subject.clone(),
-                kind: problem.kind.to_string(),
-                until,
-            });
-        }
-    })?;
+    let problems = problems_for(&store, invocation)?;
+    let chosen = match alerts::acknowledge(&store, problems, selector, duration) {
+        Err(Error::NoSuchProblem(others)) => return Err(no_such_problem(args, &others, &store)),
+        chosen => chosen?,
+    };
 
     let time = rough(duration);
     for Problem {
@@ -57,22 +46,6 @@ pub(crate) fn ack(args: &AckArgs, invocation: &Invocation) -> Outcome {
         ))?;
     }
     Ok(0)
-}
-
-fn withdraw(args: &AckArgs, store: &Store) -> Outcome {
-    let subject = &args.subject;
-    let is_chosen = |entry: &Acknowledgement| is_named(args, &entry.name, &entry.kind);
-    if !store.acknowledged()?.0.iter().any(is_chosen) {
-        return Err(format!("{subject} has no such acknowledgement; see `minictl doctor`").into());
-    }
-
-    store.change_acknowledged(|entries| entries.retain(|entry| !is_chosen(entry)))?;
-    print(&format!("The acknowledgement for {subject} is withdrawn\n"))?;
-    Ok(0)
-}
-
-fn is_named(args: &AckArgs, subject: &str, kind: &str) -> bool {
-    args.subject == subject && args.kind.as_ref().is_none_or(|wanted| wanted == kind)
 }
 
 fn no_such_problem(args: &AckArgs, problems: &[Problem], store: &Store) -> Failure {

@@ -1,20 +1,12 @@
 //! `minictl alert ...`: one file per verb.
-//!
-//! [`check`] runs regularly: on the leader of a cluster from `minid`, and on one host from a timer.
-//! It gives the findings of `doctor` to the [`tracker`], which queues notices. These are put into
-//! the [`store`] before they are sent, and removed after the [`webhook`] has accepted them.
 
 mod ack;
 mod check;
-mod delivery;
-mod message;
 mod off;
+mod scope;
 mod set;
 mod status;
-pub(crate) mod store;
 mod test;
-mod tracker;
-mod webhook;
 
 use crate::arguments::alert::AlertCommand;
 use crate::failure::Outcome;

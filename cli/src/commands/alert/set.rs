@@ -2,60 +2,43 @@
 
 use std::process::Command;
 
+use alerts::{SecretUrl, Settings, Store};
 use console::warn;
 use sys::debug_log::Logged;
 
-use super::store::{Document, Store};
-use super::tracker::Tracker;
-use super::webhook::SecretUrl;
-use crate::arguments::alert::SetArgs;
+use super::scope::host_store;
+use crate::arguments::alert::{Format, SetArgs};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-const DEFAULT_AFTER_MS: u64 = 120_000;
-/// The name of a cluster in its messages, unless it is given one.
-const CLUSTER_NAME: &str = "cluster";
-
 pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
-    let read = |option, value: Option<&str>| {
-        value
-            .map(|url| SecretUrl::read(option, url, &invocation.caller))
-            .transpose()
+    let settings = Settings {
+        name: args.name.clone(),
+        webhook: match &args.webhook {
+            Some(url) => Some(read_url("--webhook", url, invocation)?),
+            None => None,
+        },
+        heartbeat: match args.heartbeat.as_deref() {
+            Some("") => Some(None),
+            Some(url) => Some(Some(read_url("--heartbeat", url, invocation)?)),
+            None => None,
+        },
+        format: args.format.map(|format| match format {
+            Format::Json => alerts::Format::Json,
+            Format::Slack => alerts::Format::Slack,
+            Format::Ntfy => alerts::Format::Ntfy,
+        }),
+        after_ms: args.after,
     };
-    let webhook = read("--webhook", args.webhook.as_deref())?;
-    let heartbeat = read(
-        "--heartbeat",
-        args.heartbeat.as_deref().filter(|url| !url.is_empty()),
-    )?;
     let store = args.scope.open(invocation)?;
-    let (subject, name) = match store {
-        Store::Cluster(_) => ("the cluster", CLUSTER_NAME.to_owned()),
-        Store::Host { .. } => ("this host", engine::system::name()),
+    alerts::configure(&store, &settings, &engine::system::name())?;
+
+    let subject = match store {
+        Store::Cluster(_) => "the cluster",
+        Store::Host(..) => "this host",
     };
-    store.configure(|old| {
-        if old.is_none() && webhook.is_none() {
-            return Err(Failure::new("there is no webhook yet; add --webhook URL"));
-        }
-        let old = old.unwrap_or_else(|| Document {
-            name: name.clone(),
-            after_ms: DEFAULT_AFTER_MS,
-            ..Document::default()
-        });
-        Ok(Document {
-            name: args.name.clone().unwrap_or(old.name),
-            webhook: webhook.clone().unwrap_or(old.webhook),
-            format: args.format.unwrap_or(old.format),
-            after_ms: args.after.unwrap_or(old.after_ms),
-            heartbeat: if args.heartbeat.is_some() {
-                heartbeat.clone()
-            } else {
-                old.heartbeat
-            },
-            ..old
-        })
-    })?;
     print(&format!("Alerts of {subject} are on\n"))?;
-    if matches!(store, Store::Host { .. }) && !has_timer(invocation)? {
+    if matches!(store, Store::Host(..)) && !has_timer(invocation)? {
         warn(
             "this host is only checked if mini-jobs.timer is active, or something else runs `minictl system jobs --run` every minute",
         );
@@ -66,19 +49,26 @@ pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
 /// Gives a cluster without alerts the settings of this host, which keeps them for its projects.
 /// Returns whether the host has any.
 pub(crate) fn copy_to_cluster(invocation: &Invocation) -> Result<bool, Failure> {
-    let Some(own) = Store::of_host(&invocation.on_this_host())?.load()? else {
+    let Some(own) = host_store(&invocation.on_this_host())?.load()? else {
         return Ok(false);
     };
-    let is_named = own.name != engine::system::name();
-    let new = Document {
-        name: if is_named { &own.name } else { CLUSTER_NAME }.to_owned(),
-        tracker: Tracker::default(),
-        error: None,
-        ..own
-    };
     let store = Store::Cluster(Box::new(invocation.client()?));
-    store.configure(|old| Ok(old.unwrap_or_else(|| new.clone())))?;
+    alerts::inherit(&store, own, &engine::system::name())?;
     Ok(true)
+}
+
+/// Reads the value of an option: a URL, or `@` and the path of a file that has it.
+fn read_url(option: &str, value: &str, invocation: &Invocation) -> Result<SecretUrl, Failure> {
+    let text = match value.strip_prefix('@') {
+        Some(path) => invocation
+            .caller
+            .files()
+            .read_to_string(path.as_ref())
+            .map_err(|error| format!("read {path}: {error}"))?,
+        None => value.to_owned(),
+    };
+    SecretUrl::parse(&text)
+        .ok_or_else(|| format!("{option} needs a URL that begins with https:// or http://").into())
 }
 
 /// Whether the system's timer is known to check this data root.

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
+use client::acknowledged::Acknowledgement;
 use spec::Timestamp;
 use spec::duration::rough;
 
-use super::store::OFF;
-use crate::acknowledged::Acknowledgement;
 use crate::arguments::alert::StatusArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
 pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
     let store = args.scope.open(invocation)?;
-    let stored = store.load()?.ok_or_else(|| Failure::new(OFF))?;
+    let stored = store.load()?.ok_or(alerts::Error::Off)?;
     let tracker = stored.tracker;
     let mut lines = vec![
         ("Name:", stored.name),
@@ -26,10 +25,7 @@ pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
                 .heartbeat
                 .map_or("none".to_owned(), |heartbeat| heartbeat.to_string()),
         ),
-        (
-            "Undelivered:",
-            (tracker.queue.len() + tracker.omitted).to_string(),
-        ),
+        ("Undelivered:", tracker.undelivered().to_string()),
     ];
     for (subject, problems) in &tracker.problems {
         for (kind, problem) in problems {

@@ -1,12 +1,11 @@
 //! `minictl system doctor`: prints the lists of problems of this host and its cluster.
 
 use checkup::Daemon;
+use client::acknowledged::Acknowledged;
 use diagnosis::{Kind, Problem, Subject};
 use serde_json::{Value, json};
 
-use crate::acknowledged::Acknowledged;
 use crate::arguments::system::DoctorArgs;
-use crate::commands::alert::store::Files;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::problems;
@@ -50,7 +49,7 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
         let mut host = problems::of_host(invocation)?;
         if let Ok(engine) = &host.engine {
             mark_acknowledged(&mut host.problems, || {
-                Files::of(engine.config()).acknowledged()
+                Ok(alerts::Files::new(checkup::alert_files(engine.config())).acknowledged()?)
             });
         }
         (host.problems, host.daemon)
@@ -65,7 +64,7 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
         let client = invocation.client()?;
         match problems::of_cluster(&client, true) {
             Ok(mut of_cluster) => {
-                mark_acknowledged(&mut of_cluster, || Acknowledged::of_cluster(&client));
+                mark_acknowledged(&mut of_cluster, || Ok(Acknowledged::of_cluster(&client)?));
                 list.extend(of_cluster);
             }
             Err(failure) => list.push(Problem::new(
@@ -151,6 +150,7 @@ fn scope(daemon: &Daemon) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use client::acknowledged::Acknowledged;
     use diagnosis::Object;
 
     use super::*;

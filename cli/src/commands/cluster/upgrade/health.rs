@@ -4,7 +4,7 @@ use api::v1::{NodeView, ServiceView};
 use diagnosis::{Kind, Problem, Subject};
 use model::{Node, NodeState};
 
-use crate::acknowledged::name_of;
+use client::acknowledged::name_of;
 
 /// The state of a cluster at one moment.
 #[derive(Default)]

@@ -16,11 +16,11 @@ use diagnosis::Problem;
 use model::{Node, OperationKind, VolumeRequest};
 use provision::{Facts, Package, SSH_LABEL, Server, wait};
 
-use crate::acknowledged::Acknowledged;
 use crate::cluster_volumes;
 use crate::commands::node::requests;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
+use client::acknowledged::Acknowledged;
 use health::Health;
 use plan::{REBOOT_LABEL, REBOOTED, Step};
 

@@ -3,14 +3,14 @@
 //! Receivers have limits that they don't announce. A message that one refuses would be refused at
 //! every check, and would keep all later alerts back. So it is made smaller until it passes.
 
-use super::tracker::{Notice, Receipt, Tracker};
-use super::webhook::Undelivered;
+use crate::tracker::{Notice, Receipt, Tracker};
+use crate::webhook::Undelivered;
 
 /// Sends the whole queue as one message. If that is refused, it sends the headlines alone, and then
 /// each headline as a message of its own. `send` gets notices, and the number of omitted ones.
 ///
 /// Returns what has arrived, and why the rest has not.
-pub(super) fn send_queue(
+pub(crate) fn send_queue(
     tracker: &Tracker,
     mut send: impl FnMut(&[Notice], usize) -> Result<(), Undelivered>,
 ) -> (Receipt, Option<Undelivered>) {

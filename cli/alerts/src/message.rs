@@ -1,25 +1,38 @@
 //! Turns the queued notices into one request for a webhook. Pure.
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::tracker::{Notice, Status};
-use crate::arguments::alert::Format;
+use crate::tracker::{Notice, Status};
 
 /// The maximum size of a text. ntfy turns more than 4,096 bytes into an attachment, and Slack
 /// splits more than 4,000 characters.
 const MAX_BYTES: usize = 3800;
 
+/// The kind of message that a webhook expects.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Format {
+    /// The notices and their text, as JSON.
+    #[default]
+    Json,
+    /// A message for Slack.
+    Slack,
+    /// Plain text with the headers of ntfy.
+    Ntfy,
+}
+
 /// The content of a POST request.
-pub(super) struct Message {
-    pub(super) headers: Vec<(&'static str, &'static str)>,
-    pub(super) body: String,
+pub(crate) struct Message {
+    pub(crate) headers: Vec<(&'static str, &'static str)>,
+    pub(crate) body: String,
 }
 
 impl Message {
     /// `omitted` is the number of earlier notices that are lost. `source` is the name of the
     /// cluster or the host.
-    pub(super) fn of(notices: &[Notice], omitted: usize, source: &str, format: Format) -> Message {
+    pub(crate) fn of(notices: &[Notice], omitted: usize, source: &str, format: Format) -> Message {
         let text = text(notices, omitted, source);
         let as_json = vec![("content-type", "application/json")];
         let (headers, body) = match format {
@@ -94,7 +107,7 @@ mod tests {
     use diagnosis::{Kind, Object, Problem, Subject};
 
     use super::*;
-    use crate::commands::alert::tracker::Tracker;
+    use crate::tracker::Tracker;
 
     fn message(count: usize, problem: &str, format: Format) -> Message {
         let node = |number| Subject::Node(Object::new("", &format!("node{number}")));

@@ -1,55 +1,71 @@
 //! Problems that the operator has acknowledged for a time. They send no alert and don't stop an
 //! upgrade, but every view still shows them.
 
+use std::time::SystemTime;
+
 use api::v1::GetAlertingRequest;
-use client::Client;
 use diagnosis::{Problem, Subject};
 use serde::{Deserialize, Serialize};
 use spec::Timestamp;
 
-use crate::failure::Failure;
+use crate::Client;
+
+/// Why the acknowledgements can't be read.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The request to the managers has failed.
+    #[error(transparent)]
+    Client(#[from] crate::Error),
+    /// The stored list is not valid.
+    #[error("the list of acknowledged problems is damaged")]
+    Damaged(#[from] serde_json::Error),
+}
 
 /// The acknowledgements of a cluster or a host that have not expired.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Acknowledged(pub(crate) Vec<Acknowledgement>);
+pub struct Acknowledged(pub Vec<Acknowledgement>);
 
 /// Covers the problems of one subject and kind.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Acknowledgement {
+pub struct Acknowledgement {
     /// The type of the subject, such as `node`.
-    pub(crate) noun: String,
+    pub noun: String,
     /// The [name](name_of) of the subject.
-    pub(crate) name: String,
-    pub(crate) kind: String,
-    pub(crate) until: Timestamp,
+    pub name: String,
+    /// The name of the kind of problem.
+    pub kind: String,
+    /// The time at which it expires.
+    pub until: Timestamp,
 }
 
 impl Acknowledged {
-    pub(crate) fn of_cluster(client: &Client) -> Result<Self, Failure> {
+    /// Asks the managers for the acknowledgements of their cluster.
+    pub fn of_cluster(client: &Client) -> Result<Self, Error> {
         let stored = client.get_alerting(GetAlertingRequest {})?;
-        Self::parse(&stored.acknowledged, jiff::Timestamp::now().into())
+        Self::parse(&stored.acknowledged, SystemTime::now().into())
     }
 
-    pub(crate) fn parse(json: &str, now: Timestamp) -> Result<Self, Failure> {
+    /// Reads a stored list, and leaves out the expired entries.
+    pub fn parse(json: &str, now: Timestamp) -> Result<Self, Error> {
         if json.is_empty() {
             return Ok(Self::default());
         }
 
-        let mut all: Self = serde_json::from_str(json)
-            .map_err(|error| format!("the list of acknowledged problems is damaged: {error}"))?;
+        let mut all: Self = serde_json::from_str(json)?;
         all.0.retain(|entry| entry.until > now);
         Ok(all)
     }
 
     /// Returns until when a problem is acknowledged; `None` if it is not.
-    pub(crate) fn until(&self, problem: &Problem) -> Option<Timestamp> {
+    pub fn until(&self, problem: &Problem) -> Option<Timestamp> {
         let entry = self.0.iter().find(|entry| entry.covers(problem))?;
         Some(entry.until)
     }
 }
 
 impl Acknowledgement {
-    pub(crate) fn covers(&self, problem: &Problem) -> bool {
+    /// Whether it applies to a problem.
+    pub fn covers(&self, problem: &Problem) -> bool {
         self.noun == problem.subject.noun()
             && self.name == name_of(&problem.subject)
             && self.kind == problem.kind.name()
@@ -57,7 +73,7 @@ impl Acknowledgement {
 }
 
 /// Returns the word by which `alert ack` names a subject.
-pub(crate) fn name_of(subject: &Subject) -> &str {
+pub fn name_of(subject: &Subject) -> &str {
     subject
         .object()
         .map_or(subject.noun(), |object| &object.name)

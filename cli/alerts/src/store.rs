@@ -5,98 +5,69 @@ use std::{fs, io};
 
 use api::v1::GetAlertingRequest;
 use client::Client;
+use client::acknowledged::{Acknowledged, Acknowledgement};
 use console::warn;
-use diagnosis::Problem;
 use model::Alerting;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable, if_there};
 use sys::lock::{self, Lock};
 
-use super::tracker::Tracker;
-use super::webhook::SecretUrl;
-use crate::acknowledged::{Acknowledged, Acknowledgement};
-use crate::arguments::alert::{Format, ScopeArgs};
-use crate::failure::Failure;
-use crate::invocation::Invocation;
-use crate::problems;
-
-pub(super) const OFF: &str = "alerts are off; set them up with `minictl alert set --webhook URL`";
+use crate::error::Error;
+use crate::message::Format;
+use crate::tracker::Tracker;
+use crate::webhook::SecretUrl;
 
 /// Everything that is stored while alerts are on.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Document {
-    pub(super) name: String,
-    pub(super) webhook: SecretUrl,
-    pub(super) format: Format,
-    pub(super) heartbeat: Option<SecretUrl>,
+pub struct Document {
+    /// The name of the cluster or the host in messages.
+    pub name: String,
+    /// The URL that gets the alerts.
+    pub webhook: SecretUrl,
+    /// The kind of message that the webhook expects.
+    pub format: Format,
+    /// The URL that is requested after each check.
+    pub heartbeat: Option<SecretUrl>,
     /// How long a problem must last.
-    pub(super) after_ms: u64,
-    pub(super) tracker: Tracker,
+    pub after_ms: u64,
+    /// The problems and the queued notices.
+    pub tracker: Tracker,
     /// Why the last request to the webhook or the heartbeat URL has failed.
-    pub(super) error: Option<String>,
+    pub error: Option<String>,
 }
 
-impl ScopeArgs {
-    pub(super) fn open(&self, invocation: &Invocation) -> Result<Store, Failure> {
-        if self.local || (invocation.is_local() && !invocation.is_member()) {
-            Store::of_host(invocation)
-        } else {
-            invocation
-                .client()
-                .map(|client| Store::Cluster(Box::new(client)))
-        }
-    }
-}
-
-pub(super) enum Store {
+/// Keeps the settings and the state of alerts.
+pub enum Store {
+    /// The managers keep those of their cluster.
     Cluster(Box<Client>),
-    Host { files: Files, _lock: Lock },
+    /// A host keeps its own in files, which are locked while the store is open.
+    Host(Files, Lock),
 }
 
 impl Store {
-    /// Waits until no other command has it open.
-    pub(super) fn of_host(invocation: &Invocation) -> Result<Store, Failure> {
-        invocation.require_local()?;
-        let config = invocation.config()?;
-        // The engine creates these. If they exist, it must be possible to report that it fails.
-        if !config.data_root.is_dir() || !config.run_root.is_dir() {
-            invocation.engine_without_heal()?;
-        }
-        engine::rootless::enter(&config)?;
-        let path = config.run_root.join("alerts.lock");
-        let _lock = lock::open(&path)
+    /// Opens the store of a host. It waits until no other command has it open.
+    pub fn of_host(files: Files, run_root: &Path) -> Result<Store, Error> {
+        let path = run_root.join("alerts.lock");
+        let lock = lock::open(&path)
             .and_then(Lock::wait)
             .map_err(failed("lock", &path))?;
-        Ok(Store::Host {
-            files: Files::of(&config),
-            _lock,
-        })
+        Ok(Store::Host(files, lock))
     }
 
-    /// Returns the problems that these alerts are for.
-    pub(super) fn problems(&self, invocation: &Invocation) -> Result<Vec<Problem>, Failure> {
-        let mut list = match self {
-            Store::Cluster(client) => problems::of_cluster(client, false)?,
-            // Nodes and services of a cluster are left to its leader.
-            Store::Host { .. } => problems::of_host(invocation)?.problems,
-        };
-        list.retain(Problem::needs_action);
-        Ok(list)
-    }
-
-    pub(super) fn acknowledged(&self) -> Result<Acknowledged, Failure> {
+    /// Returns the acknowledgements that have not expired.
+    pub fn acknowledged(&self) -> Result<Acknowledged, Error> {
         match self {
-            Store::Cluster(client) => Acknowledged::of_cluster(client),
-            Store::Host { files, .. } => files.acknowledged(),
+            Store::Cluster(client) => Ok(Acknowledged::of_cluster(client)?),
+            Store::Host(files, _) => files.acknowledged(),
         }
     }
 
     /// Changes the acknowledgements. `change` is called again if another change came between.
-    pub(super) fn change_acknowledged(
+    pub(crate) fn change_acknowledged(
         &self,
         change: impl Fn(&mut Vec<Acknowledgement>),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Error> {
         match self {
             Store::Cluster(client) => {
                 let prepare = || {
@@ -104,13 +75,12 @@ impl Store {
                     let now = jiff::Timestamp::now().into();
                     let mut all = Acknowledged::parse(&stored.acknowledged, now)?;
                     change(&mut all.0);
-                    stored.acknowledged =
-                        serde_json::to_string(&all).map_err(|error| Failure::of(&error))?;
+                    stored.acknowledged = serde_json::to_string(&all).map_err(Error::Encode)?;
                     Ok(stored)
                 };
                 client.update(prepare, Client::update_alerting).map(drop)
             }
-            Store::Host { files, .. } => {
+            Store::Host(files, _) => {
                 let mut all = files.acknowledged()?;
                 change(&mut all.0);
                 if all.0.is_empty() {
@@ -122,22 +92,22 @@ impl Store {
         }
     }
 
-    /// `None` if alerts are off.
-    pub(super) fn load(&self) -> Result<Option<Document>, Failure> {
+    /// Returns the settings and the state; `None` if alerts are off.
+    pub fn load(&self) -> Result<Option<Document>, Error> {
         match self {
             Store::Cluster(client) => parse(&client.get_alerting(GetAlertingRequest {})?.document),
-            Store::Host { files, .. } => files.load(),
+            Store::Host(files, _) => files.load(),
         }
     }
 
     /// Changes the settings durably. `change` is called again if another change came between.
-    pub(super) fn configure(
+    pub(crate) fn configure(
         &self,
-        change: impl Fn(Option<Document>) -> Result<Document, Failure>,
-    ) -> Result<(), Failure> {
+        change: impl Fn(Option<Document>) -> Result<Document, Error>,
+    ) -> Result<(), Error> {
         match self {
             Store::Cluster(client) => update(client, |old| change(parse(old)?).map(Some)),
-            Store::Host { files, .. } => {
+            Store::Host(files, _) => {
                 let new = change(files.load()?)?;
                 write(&files.durable, &new)?;
                 write(&files.current, &new)
@@ -146,40 +116,36 @@ impl Store {
     }
 
     /// Changes the state, and returns the result. `change` may be called several times.
-    pub(super) fn record(
-        &self,
-        mut change: impl FnMut(&mut Document),
-    ) -> Result<Document, Failure> {
-        let off = || Failure::new(OFF);
-        let mut old = self.load()?.ok_or_else(off)?;
+    pub(crate) fn record(&self, mut change: impl FnMut(&mut Document)) -> Result<Document, Error> {
+        let mut old = self.load()?.ok_or(Error::Off)?;
         let mut new = old.clone();
         change(&mut new);
         match self {
             _ if new == old => {}
             Store::Cluster(client) => update(client, |stored| {
-                let stored = parse(stored)?.ok_or_else(off)?;
+                let stored = parse(stored)?.ok_or(Error::Off)?;
                 if stored != old {
                     (old, new) = (stored.clone(), stored);
                     change(&mut new);
                 }
                 Ok(Some(new.clone()))
             })?,
-            Store::Host { files, .. } => files.record(&new)?,
+            Store::Host(files, _) => files.record(&new)?,
         }
         Ok(new)
     }
 
     /// Removes settings and state, even if they are damaged.
-    pub(super) fn remove(&self) -> Result<(), Failure> {
+    pub fn remove(&self) -> Result<(), Error> {
         match self {
             Store::Cluster(client) => update(client, |_| Ok(None)),
-            Store::Host { files, .. } => files.remove(),
+            Store::Host(files, _) => files.remove(),
         }
     }
 }
 
 /// The two copies of a host's document.
-pub(crate) struct Files {
+pub struct Files {
     /// In the run root, which is in memory, so that a full disk can be reported.
     current: PathBuf,
     /// In the data root. It is read after a reboot.
@@ -187,15 +153,15 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    pub(crate) fn of(config: &engine::Config) -> Files {
-        let [current, durable] = checkup::alert_files(config);
+    /// Takes the path in the run root, and the path in the data root.
+    pub fn new([current, durable]: [PathBuf; 2]) -> Files {
         Files { current, durable }
     }
 
     /// Returns the acknowledged problems of the host.
-    pub(crate) fn acknowledged(&self) -> Result<Acknowledged, Failure> {
+    pub fn acknowledged(&self) -> Result<Acknowledged, Error> {
         let json = self.of_acknowledgements().read()?;
-        Acknowledged::parse(&json, jiff::Timestamp::now().into())
+        Ok(Acknowledged::parse(&json, jiff::Timestamp::now().into())?)
     }
 
     fn of_acknowledgements(&self) -> Files {
@@ -206,12 +172,12 @@ impl Files {
         }
     }
 
-    fn load(&self) -> Result<Option<Document>, Failure> {
+    fn load(&self) -> Result<Option<Document>, Error> {
         parse(&self.read()?)
     }
 
     /// Returns the text of the newer copy; it is empty if there is none.
-    fn read(&self) -> Result<String, Failure> {
+    fn read(&self) -> Result<String, Error> {
         for path in [&self.current, &self.durable] {
             if let Some(text) = if_there(fs::read_to_string(path)).map_err(failed("read", path))? {
                 return Ok(text);
@@ -220,47 +186,46 @@ impl Files {
         Ok(String::new())
     }
 
-    fn remove(&self) -> Result<(), Failure> {
+    fn remove(&self) -> Result<(), Error> {
         [&self.current, &self.durable]
             .into_iter()
             .try_for_each(|path| files::remove_durably(path).map_err(failed("remove", path)))
     }
 
     /// Writes both copies, or only the one in memory if the disk fails.
-    fn record(&self, state: &impl Serialize) -> Result<(), Failure> {
+    fn record(&self, state: &impl Serialize) -> Result<(), Error> {
         write(&self.current, state)?;
         if let Err(failure) = write(&self.durable, state) {
             warn(&format!(
                 "a reboot may repeat or lose alerts: {}",
-                failure.into_message()
+                sys::error::chain(&failure)
             ));
         }
         Ok(())
     }
 }
 
-fn write(path: &Path, document: &impl Serialize) -> Result<(), Failure> {
-    let json = serde_json::to_vec(document).map_err(|error| Failure::of(&error))?;
+fn write(path: &Path, document: &impl Serialize) -> Result<(), Error> {
+    let json = serde_json::to_vec(document).map_err(Error::Encode)?;
     files::replace(path, &json, Durable::Yes).map_err(failed("write", path))
 }
 
-fn failed(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    move |error| Failure::new(format!("{verb} {}: {error}", path.display()))
+fn failed(verb: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    move |error| Error::Io(verb, path.to_owned(), error)
 }
 
-fn parse(text: &str) -> Result<Option<Document>, Failure> {
+fn parse(text: &str) -> Result<Option<Document>, Error> {
     if text.is_empty() {
         return Ok(None);
     }
     // The parser's message may quote a URL.
-    let damaged = "the settings of alerts are damaged; run `minictl alert off`, and set them again";
-    serde_json::from_str(text).map_err(|_| Failure::new(damaged))
+    serde_json::from_str(text).map_err(|_| Error::Damaged)
 }
 
 fn update(
     client: &Client,
-    mut change: impl FnMut(&str) -> Result<Option<Document>, Failure>,
-) -> Result<(), Failure> {
+    mut change: impl FnMut(&str) -> Result<Option<Document>, Error>,
+) -> Result<(), Error> {
     let prepare = || {
         let stored = client.get_alerting(GetAlertingRequest {})?;
         let new = change(&stored.document)?;
@@ -274,7 +239,7 @@ fn update(
                 .as_ref()
                 .and_then(|new| new.error.clone())
                 .unwrap_or_default(),
-            document: serde_json::to_string(&new).map_err(|error| Failure::of(&error))?,
+            document: serde_json::to_string(&new).map_err(Error::Encode)?,
             ..stored
         })
     };

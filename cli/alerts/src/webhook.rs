@@ -1,6 +1,5 @@
 //! Requests to URLs that are secrets.
 
-use remote::Caller;
 use std::fmt;
 use std::time::Duration;
 
@@ -9,8 +8,7 @@ use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
 use sys::error::chain;
 
-use super::message::Message;
-use crate::failure::Failure;
+use crate::message::Message;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -26,7 +24,7 @@ const REFUSALS: [StatusCode; 5] = [
 
 /// Why a request was not accepted, with a sentence that has no secret.
 #[derive(Debug, PartialEq)]
-pub(super) enum Undelivered {
+pub(crate) enum Undelivered {
     /// The receiver may accept another message.
     Refused(String),
     /// It accepts none now.
@@ -42,28 +40,17 @@ impl fmt::Display for Undelivered {
 
 /// An HTTP URL of which only the scheme, the host and the port are ever shown.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct SecretUrl(String);
+pub struct SecretUrl(String);
 
 impl SecretUrl {
-    /// Reads the value of an option: a URL, or `@` and the path of a file that has it.
-    pub(super) fn read(option: &str, value: &str, caller: &Caller) -> Result<SecretUrl, Failure> {
-        let text = match value.strip_prefix('@') {
-            Some(path) => caller
-                .files()
-                .read_to_string(path.as_ref())
-                .map_err(|error| format!("read {path}: {error}"))?,
-            None => value.to_owned(),
-        };
-        match Url::parse(text.trim()) {
-            Ok(url) if matches!(url.scheme(), "http" | "https") => Ok(SecretUrl(url.into())),
-            _ => Err(Failure::new(format!(
-                "{option} needs a URL that begins with https:// or http://"
-            ))),
-        }
+    /// Returns `None` unless the text is an HTTP or HTTPS URL.
+    pub fn parse(text: &str) -> Option<SecretUrl> {
+        let url = Url::parse(text.trim()).ok()?;
+        matches!(url.scheme(), "http" | "https").then(|| SecretUrl(url.into()))
     }
 
     /// Sends a message with POST, or without one a GET. Only a status of 2xx is a success.
-    pub(super) fn request(&self, message: Option<Message>) -> Result<(), Undelivered> {
+    pub(crate) fn request(&self, message: Option<Message>) -> Result<(), Undelivered> {
         let exchange = async {
             // A redirect would turn the POST into a GET, and lose the message.
             let client = trust::TrustStore::System

@@ -19,22 +19,23 @@ const MAX_EXPLAINED: usize = 5;
 /// The maximum length of a text in a notice.
 const MAX_CHARS: usize = 1500;
 
+/// Remembers the problems, and the notices that are still to be sent.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Tracker {
+pub struct Tracker {
     /// By subject, and then by kind.
-    pub(super) problems: BTreeMap<String, BTreeMap<String, AlertHistory>>,
+    pub problems: BTreeMap<String, BTreeMap<String, AlertHistory>>,
     /// What the webhook has not accepted yet, the oldest first.
-    pub(super) queue: Vec<Notice>,
+    pub(crate) queue: Vec<Notice>,
     /// The number of notices that did not fit into the queue.
-    pub(super) omitted: usize,
+    pub(crate) omitted: usize,
     last_id: i64,
 }
 
 /// How the problems of one subject and kind have come and gone.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct AlertHistory {
+pub struct AlertHistory {
     is_present: bool,
     /// When it last came or went.
     #[serde(rename = "changed_ms")]
@@ -48,23 +49,23 @@ pub(super) struct AlertHistory {
 /// That problems of one subject have begun or ended. This is also the JSON of webhooks.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Notice {
+pub(crate) struct Notice {
     /// It grows, and stays the same if the notice is sent again.
-    pub(super) id: i64,
+    pub(crate) id: i64,
     #[serde(rename = "time_ms")]
-    pub(super) time: Timestamp,
-    pub(super) status: Status,
-    pub(super) subject: String,
-    pub(super) problems: Vec<String>,
+    pub(crate) time: Timestamp,
+    pub(crate) status: Status,
+    pub(crate) subject: String,
+    pub(crate) problems: Vec<String>,
     /// What `doctor` says.
-    pub(super) text: String,
+    pub(crate) text: String,
     /// What `why` says.
-    pub(super) why: String,
+    pub(crate) why: String,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Status {
+pub(crate) enum Status {
     Firing,
     /// It fires again soon after it was resolved.
     Flapping,
@@ -75,18 +76,18 @@ pub(super) enum Status {
 
 /// What has become of the queued notices, by their IDs.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Receipt {
-    pub(super) accepted: Vec<i64>,
+pub(crate) struct Receipt {
+    pub(crate) accepted: Vec<i64>,
     /// The webhook has refused these, but accepted a later one.
-    pub(super) given_up: Vec<i64>,
+    pub(crate) given_up: Vec<i64>,
     /// The number of omitted notices that the webhook was told of.
-    pub(super) omitted: usize,
+    pub(crate) omitted: usize,
 }
 
 impl Tracker {
     /// Takes a list of problems, and queues the notices that are due. `after` is how long a
     /// problem must last. `explain` returns the text of `why` for a subject.
-    pub(super) fn observe(
+    pub(crate) fn observe(
         &mut self,
         list: &[Problem],
         after: Duration,
@@ -146,15 +147,20 @@ impl Tracker {
         }
     }
 
+    /// Returns the number of notices that have not reached the webhook.
+    pub fn undelivered(&self) -> usize {
+        self.queue.len() + self.omitted
+    }
+
     /// Whether a problem was reported, and its end was not.
-    pub(super) fn is_firing(&self, problem: &Problem) -> bool {
+    pub(crate) fn is_firing(&self, problem: &Problem) -> bool {
         let of_subject = self.problems.get(&problem.subject.to_string());
         let course = of_subject.and_then(|kinds| kinds.get(problem.kind.name()));
         course.is_some_and(|course| course.is_firing)
     }
 
     /// Queues a notice, and returns its ID.
-    pub(super) fn push(&mut self, notice: Notice, now: Timestamp) -> i64 {
+    pub(crate) fn push(&mut self, notice: Notice, now: Timestamp) -> i64 {
         // With the time, IDs are not used again after alerts were switched off and on.
         self.last_id = now.as_millis().max(self.last_id + 1);
         self.queue.push(Notice {
@@ -171,7 +177,7 @@ impl Tracker {
 
     /// Removes the notices that the webhook has accepted, and counts those that are given up as
     /// omitted.
-    pub(super) fn acknowledge(&mut self, receipt: &Receipt) {
+    pub(crate) fn acknowledge(&mut self, receipt: &Receipt) {
         let is_done = |id| receipt.accepted.contains(&id) || receipt.given_up.contains(&id);
         self.queue.retain(|notice| !is_done(notice.id));
         self.omitted = self.omitted.saturating_sub(receipt.omitted) + receipt.given_up.len();
@@ -180,7 +186,7 @@ impl Tracker {
 
 impl AlertHistory {
     /// A word for people; `None` if it is only remembered.
-    pub(super) fn state(&self) -> Option<&'static str> {
+    pub fn state(&self) -> Option<&'static str> {
         match (self.is_firing, self.is_present) {
             (true, true) => Some("firing"),
             (true, false) => Some("recovering"),

@@ -1,0 +1,25 @@
+#![forbid(unsafe_code)]
+//! Reports the problems of a cluster or a host to a webhook.
+//!
+//! [`check()`] runs regularly: on the leader of a cluster from `minid`, and on one host from a
+//! timer. It gives the findings of `doctor` to the [`Tracker`], which queues notices. These are put
+//! into the [`Store`] before they are sent, and removed after the webhook has accepted them.
+
+mod ack;
+mod check;
+mod delivery;
+mod error;
+mod message;
+mod settings;
+mod store;
+mod tracker;
+mod webhook;
+
+pub use ack::{Selector, acknowledge, withdraw};
+pub use check::{check, send_test};
+pub use error::Error;
+pub use message::Format;
+pub use settings::{Settings, configure, inherit};
+pub use store::{Document, Files, Store};
+pub use tracker::{AlertHistory, Tracker};
+pub use webhook::SecretUrl;
