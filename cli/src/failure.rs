@@ -117,6 +117,7 @@ ordinary_failures!(
     model::ContainerError,
     model::HostIpError,
     provision::Error,
+    provision::upgrade::Error,
     registries::config_file::Error,
     spec::ParseError,
     spec::fields::FieldError,

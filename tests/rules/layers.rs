@@ -196,7 +196,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     (
         "provision",
-        &["api", "client", "console", "model", "remote"],
+        &["api", "client", "console", "diagnosis", "model", "remote"],
     ),
     ("watcher", &[]),
     (

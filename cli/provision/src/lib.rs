@@ -2,6 +2,7 @@
 //! Prepares servers over ssh: checks them, and installs the package. They need only a shell.
 
 mod facts;
+pub mod upgrade;
 
 use std::fmt;
 use std::fs::File;

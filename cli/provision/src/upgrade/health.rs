@@ -1,10 +1,9 @@
 //! Decides whether a cluster is well enough for an upgrade to touch a node. Pure.
 
 use api::v1::{NodeView, ServiceView};
+use client::acknowledged::name_of;
 use diagnosis::{Kind, Problem, Subject};
 use model::{Node, NodeState};
-
-use client::acknowledged::name_of;
 
 /// The state of a cluster at one moment.
 #[derive(Default)]

@@ -14,6 +14,38 @@ use model::{Availability, Node, NodeRole, VolumePolicy};
 pub(super) const REBOOT_LABEL: &str = "mini.upgrade";
 pub(super) const REBOOTED: &str = "rebooted";
 
+/// The steps of an upgrade, in their order.
+pub struct Plan {
+    pub(super) steps: Vec<Step>,
+    /// The names of the nodes that are left out, because they are down.
+    pub skipped: Vec<String>,
+}
+
+impl Plan {
+    /// Whether the last step reboots the host on which the upgrade runs.
+    pub fn reboots_this_host(&self) -> bool {
+        self.steps.iter().any(|step| step.ends_command)
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for step in &self.steps {
+            write!(f, "{step}")?;
+        }
+        for name in &self.skipped {
+            writeln!(f, "  {name}: skipped, because it is down")?;
+        }
+        if loses_quorum(&self.steps) {
+            writeln!(
+                f,
+                "With fewer than three managers, the cluster has no leader while one reboots. The tasks on other nodes keep running."
+            )?;
+        }
+        Ok(())
+    }
+}
+
 /// The work on one node.
 #[derive(Default)]
 pub(super) struct Step {
@@ -133,7 +165,7 @@ fn can_take_over(step: &Step, volume: &VolumeSummary) -> bool {
 }
 
 /// Whether one of the reboots leaves other nodes without a leader.
-pub(super) fn loses_quorum(steps: &[Step]) -> bool {
+fn loses_quorum(steps: &[Step]) -> bool {
     let mut managers = steps
         .iter()
         .filter(|step| step.node.spec.role() == NodeRole::Manager);
