@@ -7,7 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::Endpoint;
 use console::warn;
-use model::{Platform, RegistryAuth, ServiceSpec};
+use model::pinning::{pin, tagged};
+use model::{RegistryAuth, ServiceSpec};
 use registries::auth::Credentials;
 use registries::config_file;
 use registries::digest::Digest;
@@ -187,15 +188,6 @@ fn names(spec: &ServiceSpec) -> &str {
     image.split_once('@').map_or(image, |(name, _)| name)
 }
 
-/// An image's name with its tag: `redis` is `redis:latest`.
-fn tagged(image: &str) -> String {
-    if image.rsplit('/').next().unwrap_or_default().contains(':') {
-        image.to_owned()
-    } else {
-        format!("{image}:latest")
-    }
-}
-
 /// Whether a service has the image of that name, of whatever digest.
 fn runs(spec: &ServiceSpec, image: &str) -> bool {
     tagged(names(spec)) == tagged(image)
@@ -213,18 +205,6 @@ fn keep_image(spec: &mut ServiceSpec, known: &ServiceSpec) {
         .clone_from(&known.task.placement.platforms);
 }
 
-/// `redis` becomes `redis:latest@sha256:...`.
-pub(crate) fn pin(spec: &mut ServiceSpec, image: &str, digest: &Digest, found: &[Platform]) {
-    spec.task.container.image = format!("{}@{digest}", tagged(image));
-    let mut platforms: Vec<Platform> = Vec::new();
-    for platform in found {
-        if !platforms.contains(platform) {
-            platforms.push(platform.clone());
-        }
-    }
-    spec.task.placement.platforms = platforms;
-}
-
 /// `web:2` becomes `cluster.local/web:2@sha256:...` if it was pushed to the cluster. Returns
 /// whether it was.
 fn pin_in_cluster(
@@ -235,7 +215,7 @@ fn pin_in_cluster(
     let name = reference.in_cluster();
     let found = cluster_images::list(&invocation.client()?, &name.to_string())?.pop();
     let found = found.and_then(|view| view.image).unwrap_or_default();
-    let Ok(digest) = found.image_id().parse() else {
+    let Ok(digest) = found.image_id().parse::<Digest>() else {
         return Ok(false);
     };
     pin(spec, &name.to_string(), &digest, &[found.platform]);
@@ -287,11 +267,11 @@ mod tests {
         fn check(image: &str, expected: &str) {
             let mut spec = spec(image);
             let digest = format!("sha256:{}", "a".repeat(64));
-            let found = ["arm64", "arm64", "amd64"].map(|architecture| Platform {
+            let found = ["arm64", "arm64", "amd64"].map(|architecture| model::Platform {
                 os: "linux".to_owned(),
                 architecture: architecture.to_owned(),
             });
-            pin(&mut spec, image, &digest.parse().unwrap(), &found);
+            pin(&mut spec, image, &digest, &found);
             assert_eq!(spec.task.container.image, format!("{expected}@{digest}"));
             assert_eq!(names(&spec), expected);
             assert!(runs(&spec, image) && runs(&spec, expected));

@@ -203,6 +203,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "alerts",
         &["api", "client", "console", "diagnosis", "model", "spec"],
     ),
+    (
+        "adoption",
+        &[
+            "api", "client", "compose", "console", "engine", "model", "project", "spec", "waiting",
+        ],
+    ),
     ("waiting", &["api", "client", "console", "model"]),
     (
         "project",
@@ -219,6 +225,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
+            "adoption",
             "alerts",
             "api",
             "backup",

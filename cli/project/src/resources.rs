@@ -8,7 +8,7 @@ use std::path::Path;
 
 use compose::{Project, Service};
 use engine::copies::BackupSchedule;
-use engine::{Driver, ErrorKind, MountKind, NetworkSpec};
+use engine::{ErrorKind, MountKind, NetworkSpec};
 use model::volume::BackupPolicy;
 use model::{MountSpec, MountedFile};
 use spec::network_driver::DriverOptions;

@@ -91,6 +91,20 @@ impl Client {
         Ok(send(self, prepare()?)?)
     }
 
+    /// Returns the stack with exactly this name.
+    pub fn find_stack(&self, name: &str) -> Result<Option<api::v1::StackView>, Error> {
+        let request = api::v1::GetStackRequest {
+            stack: name.to_owned(),
+        };
+        match self.get_stack(request) {
+            // The managers also find a stack by the beginning of its ID.
+            Ok(view) if view.stack.iter().all(|stack| stack.name != name) => Ok(None),
+            Ok(view) => Ok(Some(view)),
+            Err(error) if error.is(Code::NotFound) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Runs async code to its end.
     pub fn run<A>(&self, work: impl Future<Output = A>) -> A {
         self.runtime.block_on(work)

@@ -22,6 +22,7 @@ pub mod network;
 pub mod node;
 pub mod notation;
 pub mod periodic;
+pub mod pinning;
 mod port;
 pub mod readiness;
 pub mod reason;

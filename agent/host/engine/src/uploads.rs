@@ -2,9 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use sys::error::at;
+use sys::files;
 
 use crate::error::Result;
 use crate::state::json::names;
+
+/// The entry of a project's [`directory`] with each version of the files that were sent.
+pub const VERSIONS: &str = "versions";
+/// The entry that names the latest version of each path.
+pub const LATEST: &str = "latest";
 
 /// Returns the directory below a data root to which the files of a project are sent.
 pub fn directory(data_root: &Path, project: &str) -> PathBuf {
@@ -26,4 +35,22 @@ pub fn with_data(data_root: &Path) -> Result<BTreeMap<String, PathBuf>> {
         }
     }
     Ok(projects)
+}
+
+/// Removes the copies of a project that has become a stack: those that are only read, and the
+/// `data` that volumes have taken over. Any other data stays.
+pub fn remove_moved(base: &Path, data: &[&Path]) -> io::Result<()> {
+    for path in data {
+        files::remove_tree(path).map_err(at(path))?;
+        let parents = path.ancestors().skip(1);
+        for parent in parents.take_while(|parent| *parent != base) {
+            // This fails if other data is left in it.
+            let _ = fs::remove_dir(parent);
+        }
+    }
+    for name in [VERSIONS, LATEST] {
+        let path = base.join(name);
+        files::remove_tree(&path).map_err(at(&path))?;
+    }
+    Ok(())
 }

@@ -5,14 +5,13 @@
 
 use std::time::Duration;
 
-use api::v1::{GetStackRequest, HasStackRequest, StackView, VolumeSummary};
+use api::v1::{HasStackRequest, StackView, VolumeSummary};
 use client::Client;
 use compose::Project;
 use console::warn;
 use model::{MountSpec, NodeRole, ProjectFiles, STACK_LABEL};
 use project::labels;
 use remote::binds::{binds, is_relative};
-use tonic::Code;
 
 use super::source::ProjectSource;
 use super::stack::Stack;
@@ -54,7 +53,7 @@ pub(super) fn find(
     let client = invocation.client()?;
     // Only the cluster can be reached through the daemon of another host.
     if !invocation.is_local() {
-        let view = get(&client, &name)?;
+        let view = client.find_stack(&name)?;
         return Ok(Application::Stack(Stack::new(client, name, view).into()));
     }
 
@@ -242,25 +241,11 @@ fn ask(client: &Client, name: &str, view: &mut Option<StackView>) -> Result<Know
             Known::NothingOnWorker
         });
     }
-    *view = get(client, name)?;
+    *view = client.find_stack(name)?;
     Ok(match view {
         Some(_) => Known::Stack,
         None => Known::NothingOnManager,
     })
-}
-
-/// Returns the stack with exactly this name.
-pub(super) fn get(client: &Client, name: &str) -> Result<Option<StackView>, Failure> {
-    let request = GetStackRequest {
-        stack: name.to_owned(),
-    };
-    match client.get_stack(request) {
-        // The managers also find a stack by the beginning of its ID.
-        Ok(view) if view.stack.iter().all(|stack| stack.name != name) => Ok(None),
-        Ok(view) => Ok(Some(view)),
-        Err(error) if error.is(Code::NotFound) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
 }
 
 #[cfg(test)]

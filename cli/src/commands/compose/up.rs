@@ -98,7 +98,7 @@ impl CreateOptions {
     }
 }
 
-pub(super) const STOP_SIGNALS: [i32; 3] = [libc::SIGINT, libc::SIGTERM, libc::SIGHUP];
+const STOP_SIGNALS: [i32; 3] = [libc::SIGINT, libc::SIGTERM, libc::SIGHUP];
 
 /// The limit that `--wait-timeout` sets; 0 is none.
 pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {

@@ -4,12 +4,12 @@
 use compose::{Project, Service};
 use engine::{Platform, Reference};
 use model::StackSpec;
+use model::pinning::pin;
 
 use crate::commands::compose::images::{BuildOptions, build_all};
 use crate::commands::image::upload;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use crate::registry::pin;
 
 /// Builds on this host, and puts the ID of each image into the spec. For a plan, nothing is pushed.
 pub(crate) fn build(

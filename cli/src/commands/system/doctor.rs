@@ -150,7 +150,6 @@ fn scope(daemon: &Daemon) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use client::acknowledged::Acknowledged;
     use diagnosis::Object;
 
     use super::*;

@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 
 use compose::{Project, Service};
 use engine::Engine;
+use engine::uploads::{LATEST, VERSIONS};
 use model::MountKind;
 use project::{Event, Runner};
 use remote::binds::binds;
@@ -38,8 +39,6 @@ use crate::failure::Failure;
 use crate::invocation::Invocation;
 use places::{Mounts, Sources, Tree};
 
-const VERSIONS: &str = "versions";
-const LATEST: &str = "latest";
 const STAGING: &str = "staging";
 
 /// The trees that the containers of a project need from the caller.
@@ -319,24 +318,6 @@ impl Uploads {
         }
         Ok(files::remove_tree(&staging)?)
     }
-}
-
-/// Removes the copies of a project that has become a stack: those that are only read, and the
-/// `data` that volumes have taken over. Any other data stays.
-pub(super) fn remove_moved(base: &Path, data: &[&Path]) -> io::Result<()> {
-    for path in data {
-        files::remove_tree(path).map_err(at(path))?;
-        let parents = path.ancestors().skip(1);
-        for parent in parents.take_while(|parent| *parent != base) {
-            // This fails if other data is left in it.
-            let _ = fs::remove_dir(parent);
-        }
-    }
-    for name in [VERSIONS, LATEST] {
-        let path = base.join(name);
-        files::remove_tree(&path).map_err(at(&path))?;
-    }
-    Ok(())
 }
 
 fn checksum(value: &impl serde::Serialize) -> io::Result<String> {

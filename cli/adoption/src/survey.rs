@@ -4,65 +4,42 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use api::v1::{Adoption, AnonymousVolume, DeployStackReply, DeployStackRequest};
-use compose::{Project, Request};
+use compose::Project;
 use console::warn;
 use engine::{Container, ErrorKind, MountKind, Reference};
 use model::{ServiceSpec, StackSpec};
 use project::{is_active, labels};
 use sys::error::at;
 
-use super::Move;
-use super::plan::{Data, DataCopy, Member, Mounted, Origin, Plan};
-use crate::commands::compose::uploads::Uploads;
-use crate::commands::image::upload;
-use crate::commands::stack;
-use crate::commands::stack::files::{DataFiles, Listings, Sender};
-use crate::failure::{Failure, print};
+use crate::Move;
+use crate::error::Error;
+use crate::frontend::{Listings, LoadedStack, Transfer};
+use crate::plan::{Data, DataCopy, Member, Mounted, Origin, Plan};
 
 /// A larger folder of this host is not sent to the managers, because the project pauses meanwhile.
 const MAX_SENT_BYTES: u64 = 32 << 20;
 
 /// All that a move needs.
-pub(super) struct Prepared {
-    pub(super) plan: Plan,
-    request: Request,
-    /// The stack with its images, and with the bind mounts that the files have.
-    spec: StackSpec,
-    sources: Project,
+pub(crate) struct Prepared {
+    pub(crate) plan: Plan,
+    /// The stack with its images.
+    stack: LoadedStack,
     /// The images that only this host has.
     images: BTreeSet<Reference>,
 }
 
 impl Move<'_> {
     /// Plans the move, lets the managers check it, and prints it.
-    pub(super) fn prepare(&self) -> Result<Prepared, Failure> {
-        let name = &self.name;
+    pub(crate) fn prepare(&self) -> Result<Prepared, Error> {
         let replicas = self.replicas()?;
-        let request = Request {
-            stack: name.clone(),
-            ..self.source.request(&[])?
-        };
-        let project = self.checked_project(&request)?;
-        let loaded = stack::source::load(&request)?;
-        let mut spec = loaded.stack;
-        let mut sources = loaded.sources;
-        let images = self.keep_images(&project, &replicas, &mut spec, &mut sources)?;
-        spec.commit = self
-            .invocation
-            .caller
-            .commit(&sources.directory)
-            .unwrap_or_default();
-        let mut planned = spec.clone();
-        let sender = Sender {
-            is_plan: true,
-            ..self.sender(&[], DataFiles::Ignored)
-        };
-        sender.send(&mut planned, &spec, &sources, &request)?;
+        let (request, project) = self.frontend.load_project()?;
+        let mut stack = self.frontend.load_stack(request)?;
+        let images = self.keep_images(&project, &replicas, &mut stack.spec, &mut stack.sources)?;
+        let (planned, _) = self.frontend.send_files(&stack, Transfer::Plan)?;
 
         let members = replicas.iter().map(|container| self.member(container));
         let data_root = std::path::absolute(&self.engine.config().data_root)?;
-        let plan = Plan::new(members.collect::<Result<_, _>>()?, &planned, &data_root);
-        let mut plan = plan.map_err(|obstacle| obstacle.to_string())?;
+        let mut plan = Plan::new(members.collect::<Result<_, _>>()?, &planned, &data_root)?;
         self.require_deployed_files(&project)?;
         for DataCopy { source, .. } in &mut plan.copies {
             // Containers have the directory that the link leads to.
@@ -70,7 +47,7 @@ impl Move<'_> {
                 *source = source.canonicalize().map_err(at(source))?;
             }
         }
-        if self.args.stop_first {
+        if self.stop_first {
             plan.pause.get_or_insert("of --stop-first".to_owned());
         }
         plan.networks = self.own_networks(&project)?;
@@ -84,46 +61,34 @@ impl Move<'_> {
         }
 
         let reply = self.deploy(planned, &plan, true)?;
-        reply.warnings.iter().for_each(|warning| warn(warning));
-        print(&format!(
-            "Project {name} becomes a stack:\n{}\n{}",
-            describe(&plan, &images),
-            stack::plan::text(&reply.changes)
-        ))?;
+        self.frontend.show_plan(&describe(&plan, &images), &reply)?;
         Ok(Prepared {
             plan,
-            request,
-            spec,
-            sources,
+            stack,
             images,
         })
     }
 
     /// Gives the cluster the images and the read-only files, so that the pause is not spent on
     /// them. Returns the services with these files.
-    pub(super) fn send_ahead(&self, prepared: &Prepared) -> Result<Vec<ServiceSpec>, Failure> {
+    pub(crate) fn send_ahead(&self, prepared: &Prepared) -> Result<Vec<ServiceSpec>, Error> {
         for image in &prepared.images {
-            upload::push(&self.engine, image, false, self.invocation)?;
+            self.frontend.push_image(image)?;
         }
-        let mut spec = prepared.spec.clone();
-        let sender = self.sender(&[], DataFiles::Ignored);
-        sender.send(
-            &mut spec,
-            &prepared.spec,
-            &prepared.sources,
-            &prepared.request,
-        )?;
+        let (spec, _) = self
+            .frontend
+            .send_files(&prepared.stack, Transfer::ReadOnly)?;
         Ok(spec.services)
     }
 
     /// Returns the stack as it is deployed. Its files are sent, so that other nodes can start with
     /// them. Large folders are only read: a later `up` has to know whether they have changed.
     /// `sent` is the result of [`send_ahead`](Self::send_ahead).
-    pub(super) fn final_spec(
+    pub(crate) fn final_spec(
         &self,
         prepared: &Prepared,
         sent: &[ServiceSpec],
-    ) -> Result<(StackSpec, Listings), Failure> {
+    ) -> Result<(StackSpec, Listings), Error> {
         let copies = self.large_folders(&prepared.plan)?.into_iter();
         let mut copied: BTreeSet<String> = copies.map(|copy| copy.volume.clone()).collect();
         // The other nodes of a global service start with the files, as in any deployment.
@@ -131,19 +96,16 @@ impl Move<'_> {
         for mount in global.flat_map(|service| &service.task.container.mounts) {
             copied.remove(&mount.source);
         }
-        let mut spec = prepared.spec.clone();
-        let sender = self.sender(sent, DataFiles::SentExcept(&copied));
-        let listings = sender.send(
-            &mut spec,
-            &prepared.spec,
-            &prepared.sources,
-            &prepared.request,
-        )?;
-        Ok((spec, listings))
+
+        let transfer = Transfer::Data {
+            sent,
+            except: &copied,
+        };
+        self.frontend.send_files(&prepared.stack, transfer)
     }
 
     /// Returns the folders of this host that are too large to be sent while the project pauses.
-    fn large_folders<'p>(&self, plan: &'p Plan) -> Result<Vec<&'p DataCopy>, Failure> {
+    fn large_folders<'p>(&self, plan: &'p Plan) -> Result<Vec<&'p DataCopy>, Error> {
         let uploads = self.uploads()?;
         let is_large = |copy: &&DataCopy| {
             matches!(copy.origin, Origin::Files(_))
@@ -154,12 +116,12 @@ impl Move<'_> {
     }
 
     /// Deploys the stack in place of the project, or plans that.
-    pub(super) fn deploy(
+    pub(crate) fn deploy(
         &self,
         spec: StackSpec,
         plan: &Plan,
         is_plan: bool,
-    ) -> Result<DeployStackReply, Failure> {
+    ) -> Result<DeployStackReply, Error> {
         let anonymous = plan.copies.iter().filter_map(|copy| match &copy.origin {
             Origin::Files(_) => None,
             Origin::AnonymousVolume {
@@ -183,68 +145,38 @@ impl Move<'_> {
         })?)
     }
 
-    fn sender<'a>(&'a self, running: &'a [ServiceSpec], data: DataFiles<'a>) -> Sender<'a> {
-        Sender {
-            client: &self.client,
-            invocation: self.invocation,
-            running,
-            is_plan: false,
-            data,
-        }
-    }
-
     /// Returns the containers that tasks are going to replace.
-    fn replicas(&self) -> Result<Vec<Container>, Failure> {
+    fn replicas(&self) -> Result<Vec<Container>, Error> {
         let name = &self.name;
         let (one_offs, replicas): (Vec<_>, Vec<_>) =
             (self.runner().containers()?.into_iter()).partition(labels::is_one_off);
         if let Some(old) = replicas.iter().find(|container| container.is_retired()) {
-            return Err(Failure::new(format!(
-                "{0} is left from an update; wait for its end, or remove it with `minictl rm -f {0}`",
-                old.name()
-            )));
+            return Err(Error::RetiredContainer(old.name().to_owned()));
         }
         if let Some(command) = one_offs.first() {
-            return Err(Failure::new(format!(
-                "{0} was created by `compose run`; when you no longer need it, remove it with `minictl rm {0}`",
-                command.name()
-            )));
+            return Err(Error::OneOffContainer(command.name().to_owned()));
         }
         if replicas.is_empty() {
-            return Err(Failure::new(if self.has_stack()? {
-                format!("{name} is a stack already")
+            return Err(if self.has_stack()? {
+                Error::AlreadyStack(name.clone())
             } else {
-                format!("this host has no containers of a project {name}; see `minictl compose ls`")
-            }));
+                Error::NoProject(name.clone())
+            });
         }
         Ok(replicas)
     }
 
-    /// Loads the project, and refuses what `up` would refuse about its files.
-    fn checked_project(&self, request: &Request) -> Result<Project, Failure> {
-        // Its warnings are about one host, so they no longer matter.
-        let (mut project, _) =
-            compose::load_project(request).map_err(|error| Failure::of(&error))?;
-        let uploads = Uploads::plan(&mut project, self.source, self.invocation)?;
-        let services: Vec<_> = project.services.iter().collect();
-        uploads.check(&self.engine, &project, &services)?;
-        Ok(project)
-    }
-
     /// Refuses a move that would also be an update, because no rollback could undo that part.
-    fn require_deployed_files(&self, project: &Project) -> Result<(), Failure> {
+    fn require_deployed_files(&self, project: &Project) -> Result<(), Error> {
         for service in &project.services {
             if self.runner().differs_from_files(project, service)? {
-                return Err(Failure::new(format!(
-                    "service {} doesn't run as the files describe it, as after an edit, a rollback or `scale`; first deploy the files with `minictl up -d`, or change them to match",
-                    service.name
-                )));
+                return Err(Error::Undeployed(service.name.clone()));
             }
         }
         Ok(())
     }
 
-    fn member(&self, container: &Container) -> Result<Member, Failure> {
+    fn member(&self, container: &Container) -> Result<Member, Error> {
         let mut mounts = Vec::new();
         for mount in &container.record.mounts {
             let data = match &mount.kind {
@@ -275,15 +207,12 @@ impl Move<'_> {
     }
 
     /// Returns the networks of this host whose names the stack needs.
-    fn own_networks(&self, project: &Project) -> Result<Vec<String>, Failure> {
+    fn own_networks(&self, project: &Project) -> Result<Vec<String>, Error> {
         let existing = self.engine.networks().list()?;
         let mut own = Vec::new();
-        for network in project.networks.iter().filter(|one| !one.external) {
+        for network in project.networks.iter().filter(|network| !network.external) {
             if !network.subnets.is_empty() {
-                return Err(Failure::new(format!(
-                    "network {} has a fixed subnet, which the project and the stack can't both have; take its `ipam` out, and first run `minictl up -d`",
-                    network.key
-                )));
+                return Err(Error::FixedSubnet(network.key.clone()));
             }
             if existing.iter().any(|known| known.name == network.name) {
                 own.push(network.name.clone());
@@ -293,16 +222,14 @@ impl Move<'_> {
     }
 
     /// Refuses a move that would take something away from other containers, or overwrite a volume.
-    fn check_neighbours(&self, plan: &Plan, data_root: &Path) -> Result<(), Failure> {
+    fn check_neighbours(&self, plan: &Plan, data_root: &Path) -> Result<(), Error> {
         let mut others = self.engine.containers().list(true)?;
         others.retain(|other| plan.members.iter().all(|member| member.id != other.id()));
         for other in &others {
             let name = other.name();
             let mut networks = plan.networks.iter();
             if let Some(network) = networks.find(|network| project::is_on(other, network)) {
-                return Err(Failure::new(format!(
-                    "{name} is on network {network} too, and would not reach the stack; first run `minictl network disconnect {network} {name}`"
-                )));
+                return Err(Error::SharedNetwork(name.to_owned(), network.clone()));
             }
             for mount in &other.record.mounts {
                 let source = match &mount.kind {
@@ -315,19 +242,18 @@ impl Move<'_> {
                     MountKind::Tmpfs { .. } => continue,
                 };
                 plan.refuse_other_mount(&source, data_root)
-                    .map_err(|obstacle| format!("container {name}: {obstacle}"))?;
+                    .map_err(|obstacle| Error::Neighbour(name.to_owned(), Box::new(obstacle)))?;
             }
         }
         for copy in &plan.copies {
             match self.engine.volumes().get(&copy.volume) {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 found => {
-                    return Err(Failure::new(format!(
-                        "{} would become volume {1}, but that exists; save what you need from {2}, and run `minictl volume rm {1}`",
-                        copy.origin,
-                        copy.volume,
-                        found?.path.display()
-                    )));
+                    return Err(Error::VolumeExists(
+                        copy.origin.to_string(),
+                        copy.volume.clone(),
+                        found?.path.display().to_string(),
+                    ));
                 }
             }
         }

@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use api::v1::RemoveStackRequest;
+use api::v1::{ListVolumesRequest, RemoveStackRequest};
 use console::{print_stderr, warn};
 use engine::journal::{Journal, Phase};
 use engine::{ADOPTED_LABEL, Driver, ErrorKind, Volume};
@@ -11,11 +11,10 @@ use project::Selection;
 use spec::resources::Resources;
 use waiting::{Target, WaitOptions, WaitOutcome, wait_for};
 
-use super::Move;
-use super::forward::{is_written, set_aside, tell};
-use super::plan::Plan;
-use crate::cluster_volumes;
-use crate::failure::{Failure, print};
+use crate::Move;
+use crate::error::Error;
+use crate::forward::{is_written, set_aside};
+use crate::plan::Plan;
 
 /// How long this node may keep a network of a stack that was removed.
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,19 +22,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Move<'_> {
     /// Removes the stack, and starts the project with all that the stack has written.
-    pub(super) fn go_back(&self, mut journal: Journal<Plan>) -> Result<(), Failure> {
+    pub(crate) fn go_back(&self, mut journal: Journal<Plan>) -> Result<(), Error> {
         print_stderr(&format!("Going back to project {}\n", self.name));
-        self.undo(&mut journal).map_err(|failure| {
-            failure.with_advice("the project is not back yet: run `minictl compose adopt --undo`")
-        })?;
+        self.undo(&mut journal)
+            .map_err(|cause| Error::NotUndone(Box::new(cause)))?;
         // A project that doesn't start needs `up`, which the journal would refuse.
         let started = self.start_project(&journal);
         journal.remove()?;
         started?;
-        print(&format!("{} is a project again\n", self.name))
+        self.frontend
+            .print(&format!("{} is a project again\n", self.name))
     }
 
-    fn undo(&self, journal: &mut Journal<Plan>) -> Result<(), Failure> {
+    fn undo(&self, journal: &mut Journal<Plan>) -> Result<(), Error> {
         if !journal.is_undoing {
             if journal.phase >= Phase::Starting {
                 self.require_data(&journal.group)?;
@@ -66,7 +65,7 @@ impl Move<'_> {
         Ok(())
     }
 
-    fn remove_stack(&self) -> Result<(), Failure> {
+    fn remove_stack(&self) -> Result<(), Error> {
         // The managers warn that its backups end, but those of the project have never ended.
         self.client.remove_stack(RemoveStackRequest {
             stack: self.name.clone(),
@@ -76,26 +75,29 @@ impl Move<'_> {
             quiet: true,
         };
         let removal = Target::StackRemoval(self.name.clone());
-        match wait_for(&self.client, &removal, options)? {
+        match wait_for(self.client, &removal, options)? {
             WaitOutcome::Converged => Ok(()),
-            _ => Err(Failure::new("the stack is still being removed")),
+            _ => Err(Error::StackRemains),
         }
     }
 
     /// Refuses to go back if the stack has taken data to another node.
-    fn require_data(&self, plan: &Plan) -> Result<(), Failure> {
+    fn require_data(&self, plan: &Plan) -> Result<(), Error> {
         let copies = plan.copies.iter().map(|copy| &copy.volume);
         for name in copies.chain(&plan.volumes) {
             if self.find_volume(name)?.is_some() {
                 continue;
             }
             let this_node = self.client.host()?.node_id;
-            let mut volumes = cluster_volumes::list(&self.client)?.into_iter();
-            if let Some(moved) = volumes.find(|one| one.name == *name && one.node_id != this_node) {
-                return Err(Failure::new(format!(
-                    "volume {name} is on {} now; first bring it back with `minictl volume move`",
-                    moved.node
-                )));
+            let mut volumes = self
+                .client
+                .list_volumes(ListVolumesRequest {})?
+                .volumes
+                .into_iter();
+            if let Some(moved) =
+                volumes.find(|volume| volume.name == *name && volume.node_id != this_node)
+            {
+                return Err(Error::VolumeMoved(name.clone(), moved.node));
             }
             warn(&format!(
                 "volume {name} has been removed, with what the stack has written to it"
@@ -105,7 +107,7 @@ impl Move<'_> {
     }
 
     /// Gives the original of a copy what the stack has written, and removes the copy.
-    fn return_copy(&self, journal: &mut Journal<Plan>, index: usize) -> Result<(), Failure> {
+    fn return_copy(&self, journal: &mut Journal<Plan>, index: usize) -> Result<(), Error> {
         let copy = journal.group.copies[index].clone();
         let is_own = |volume: &Volume| volume.labels.get(ADOPTED_LABEL) == Some(&journal.id);
         let Some(volume) = self.find_volume(&copy.volume)?.filter(is_own) else {
@@ -123,13 +125,13 @@ impl Move<'_> {
             journal.group.copies[index].is_returning = true;
             journal.save()?;
             volumes.copy_back(&copy.volume, &copy.source)?;
-            tell("Volume", &copy.volume, "Copied back");
+            self.show_progress("Volume", &copy.volume, "Copied back");
         }
         Ok(volumes.remove(&copy.volume, true)?)
     }
 
     /// Returns the volume with this name, if this host has one.
-    pub(super) fn find_volume(&self, name: &str) -> Result<Option<Volume>, Failure> {
+    pub(crate) fn find_volume(&self, name: &str) -> Result<Option<Volume>, Error> {
         match self.engine.volumes().get(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             found => Ok(Some(found?)),
@@ -137,7 +139,7 @@ impl Move<'_> {
     }
 
     /// Waits until this node has dropped the stack's network with this name.
-    fn wait_until_free(&self, name: &str) -> Result<(), Failure> {
+    fn wait_until_free(&self, name: &str) -> Result<(), Error> {
         let began = Instant::now();
         loop {
             let mut networks = self.engine.networks().list()?.into_iter();
@@ -145,14 +147,14 @@ impl Move<'_> {
                 return Ok(());
             }
             if began.elapsed() > NETWORK_TIMEOUT {
-                return Err(format!("this node still has the stack's network {name}").into());
+                return Err(Error::NetworkRemains(name.to_owned()));
             }
             sleep(POLL_INTERVAL);
         }
     }
 
     /// Starts the services that the move has stopped.
-    fn start_project(&self, journal: &Journal<Plan>) -> Result<(), Failure> {
+    fn start_project(&self, journal: &Journal<Plan>) -> Result<(), Error> {
         let plan = &journal.group;
         let active = plan.members.iter().filter(|member| member.is_active);
         let mut names: Vec<String> = active.map(|member| member.service.clone()).collect();
@@ -164,7 +166,7 @@ impl Move<'_> {
             names,
             ..Selection::default()
         };
-        let limit = Some(self.args.wait_timeout.0);
+        let limit = Some(self.start_timeout);
         Ok(self.runner().start(&selection, true, limit)?)
     }
 }

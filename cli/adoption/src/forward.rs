@@ -4,92 +4,75 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use api::v1::DeployStackReply;
-use console::warn;
+use console::{print_error, warn};
 use engine::journal::{self, Journal, Phase};
 use engine::merge::{FileOrigin, VolumeFiles};
 use engine::{ADOPTED_LABEL, Container, RequestedUpdates, Volume, changed_since};
 use jiff::Timestamp;
 use model::{ProjectFiles, STACK_LABEL, StackSpec};
-use project::{DownOptions, Event, Selection, labels};
+use project::{DownOptions, Selection, labels};
 use spec::resources::Resources;
 use spec::restart::RestartPolicy;
 use spec::volume::TARGET_LABEL;
+use sys::error::chain;
 use sys::signals::Signals;
 
-use super::Move;
-use super::plan::{DataCopy, Origin, Plan};
-use super::survey::Prepared;
-use crate::arguments::compose::project::{Progress, Settings};
-use crate::commands::certificate::scope::{self, Scope};
-use crate::commands::compose::application;
-use crate::commands::compose::source::report;
-use crate::commands::compose::up::STOP_SIGNALS;
-use crate::commands::compose::uploads;
-use crate::commands::internal::inherit::copy_certificates;
-use crate::commands::stack::up::{WaitArgs, follow};
-use crate::failure::{Failure, Outcome, print};
+use crate::error::Error;
+use crate::plan::{DataCopy, Origin, Plan};
+use crate::survey::Prepared;
+use crate::{Move, MoveOutcome};
 
 /// Each pass is shorter than the one before, and so leaves less for the pause.
 const EARLY_PASSES: usize = 3;
 
 /// Returns the name that a network of the project has during the move.
-pub(super) fn set_aside(network: &str) -> String {
+pub(crate) fn set_aside(network: &str) -> String {
     format!("{network}-before-stack")
 }
 
 impl Move<'_> {
     /// Moves the project, and brings it back if that fails.
-    pub(super) fn carry_out(&self, prepared: &Prepared) -> Outcome {
-        copy_certificates(&self.client, &self.engine)?;
+    pub(crate) fn carry_out(&self, prepared: &Prepared) -> Result<MoveOutcome, Error> {
+        self.frontend.copy_certificates()?;
         let directory = journal::of_projects(&self.engine.config().data_root);
         let names = [self.name.clone()].into();
         let mut journal = Journal::begin(&directory, names, prepared.plan.clone())?;
-        let started = self.start_stack(&mut journal, prepared);
-        let ready = started.and_then(|reply| self.wait_for(&reply));
-        self.conclude(journal, ready)
+
+        let is_ready = match self.start_stack(&mut journal, prepared) {
+            Ok(reply) => self.frontend.follow(&reply),
+            Err(error) => {
+                print_error(&chain(&error));
+                false
+            }
+        };
+        self.conclude(journal, is_ready)
     }
 
     /// Continues a move whose stack has been deployed.
-    pub(super) fn resume(&self, journal: Journal<Plan>) -> Outcome {
+    pub(crate) fn resume(&self, journal: Journal<Plan>) -> Result<MoveOutcome, Error> {
         for copy in &journal.group.copies {
             if is_written(&copy.source, &journal.group)? {
-                return Err(Failure::new(format!(
-                    "{} has changed since it was copied for the stack; go back with `minictl compose adopt --undo`, which keeps both versions",
-                    copy.origin
-                )));
+                return Err(Error::OriginalChanged(copy.origin.to_string()));
             }
         }
-        let view = application::get(&self.client, &self.name)?;
+        let view = self.client.find_stack(&self.name)?;
         let stack = view.and_then(|view| view.stack).unwrap_or_default();
-        let ready = self.wait_for(&DeployStackReply {
+        let is_ready = self.frontend.follow(&DeployStackReply {
             stack_id: stack.id,
             deployment: stack.deployment,
             ..DeployStackReply::default()
         });
-        self.conclude(journal, ready)
+        self.conclude(journal, is_ready)
     }
 
-    /// Returns the exit code of the wait for a deployment.
-    fn wait_for(&self, reply: &DeployStackReply) -> Outcome {
-        let wait = WaitArgs {
-            detach: false,
-            wait_timeout: Some(self.args.wait_timeout.0),
-            quiet: Settings::current().progress == Progress::Quiet,
-        };
-        follow(&self.client, &self.name, reply, wait, None)
-    }
-
-    fn conclude(&self, mut journal: Journal<Plan>, ready: Outcome) -> Outcome {
-        if ready.unwrap_or_else(Failure::report) != 0 {
+    fn conclude(&self, mut journal: Journal<Plan>, is_ready: bool) -> Result<MoveOutcome, Error> {
+        if !is_ready {
             self.go_back(journal)?;
-            return Ok(1);
+            return Ok(MoveOutcome::RolledBack);
         }
         journal.enter(Phase::Done)?;
         self.finish(journal)?;
-        let view = application::get(&self.client, &self.name)?.unwrap_or_default();
-        let services = view.services.iter().flat_map(|one| &one.service);
-        let hosts = scope::names(services.map(|service| &service.spec));
-        Scope::Cluster(&self.client).wait_for(&hosts, false, Some(self.args.wait_timeout.0))
+        Ok(MoveOutcome::Deployed)
     }
 
     /// Gives the stack its data and the names of its networks, and deploys it.
@@ -97,7 +80,7 @@ impl Move<'_> {
         &self,
         journal: &mut Journal<Plan>,
         prepared: &Prepared,
-    ) -> Result<DeployStackReply, Failure> {
+    ) -> Result<DeployStackReply, Error> {
         let plan = &prepared.plan;
         let containers = self.unchanged_containers(plan)?;
         let sent = self.send_ahead(prepared)?;
@@ -117,7 +100,7 @@ impl Move<'_> {
         let early_spec = (!are_files_data).then(|| self.final_spec(prepared, &sent));
         let early_spec = early_spec.transpose()?;
 
-        let mut signals = Signals::catch(STOP_SIGNALS)?;
+        let mut signals = Signals::catch([libc::SIGINT, libc::SIGTERM, libc::SIGHUP])?;
         for network in &plan.networks {
             self.engine
                 .containers()
@@ -142,10 +125,10 @@ impl Move<'_> {
                 VolumeFiles::new(self.engine.images(), &volume.path)?
                     .begin(&version, files, origin)?;
             }
-            tell("Volume", &copy.volume, "Copied");
+            self.show_progress("Volume", &copy.volume, "Copied");
         }
         if signals.take().is_some() {
-            return Err(Failure::new("the move was cancelled"));
+            return Err(Error::Cancelled);
         }
         journal.group.copied_at = Some(Timestamp::now());
         journal.enter(Phase::Starting)?;
@@ -154,22 +137,19 @@ impl Move<'_> {
 
     /// Returns the containers of the plan. Other commands leave them alone since the journal
     /// exists, but one may have begun before.
-    fn unchanged_containers(&self, plan: &Plan) -> Result<Vec<Container>, Failure> {
+    fn unchanged_containers(&self, plan: &Plan) -> Result<Vec<Container>, Error> {
         let runner = self.runner();
         let is_busy = runner.is_locked();
         let containers = runner.containers()?;
         let planned = plan.members.iter().map(|member| member.id.as_str());
         if is_busy || !containers.iter().map(Container::id).eq(planned) {
-            return Err(Failure::new(format!(
-                "another command has changed project {} meanwhile; try again",
-                self.name
-            )));
+            return Err(Error::ProjectChanged(self.name.clone()));
         }
         Ok(containers)
     }
 
     /// Stops containers so that not even a reboot starts them again.
-    fn stop_for_good(&self, containers: &[Container]) -> Result<(), Failure> {
+    fn stop_for_good(&self, containers: &[Container]) -> Result<(), Error> {
         let never = Some(RestartPolicy::No);
         for container in containers {
             let all = self.engine.containers();
@@ -179,7 +159,7 @@ impl Move<'_> {
     }
 
     /// Removes what is left of the project, once its stack is ready.
-    pub(super) fn finish(&self, journal: Journal<Plan>) -> Result<(), Failure> {
+    pub(crate) fn finish(&self, journal: Journal<Plan>) -> Result<(), Error> {
         let plan = &journal.group;
         let runner = self.runner();
         let containers = runner.containers()?;
@@ -187,7 +167,7 @@ impl Move<'_> {
         for container in &containers {
             let all = self.engine.containers();
             all.remove(container.id(), true, false)?;
-            tell("Container", container.name(), "Removed");
+            self.show_progress("Container", container.name(), "Removed");
             for name in project::own_volumes(container) {
                 let mut copies = plan.copies.iter();
                 if !copies.any(|copy| copy.origin.is_volume(name)) {
@@ -205,11 +185,12 @@ impl Move<'_> {
         self.remove_originals(plan)?;
         RequestedUpdates::of(self.engine.config(), &self.name).withdraw(|_| true)?;
         journal.remove()?;
-        print(&format!("{} is a stack now\n", self.name))
+        self.frontend
+            .print(&format!("{} is a stack now\n", self.name))
     }
 
     /// Makes a named volume of the project one of the stack, whose backups the cluster makes.
-    fn hand_over_volume(&self, volume: &Volume, plan: &Plan) -> Result<(), Failure> {
+    fn hand_over_volume(&self, volume: &Volume, plan: &Plan) -> Result<(), Error> {
         let name = &volume.name;
         if plan.backed_up.contains(name) {
             self.engine.backups().schedule(volume, None)?;
@@ -222,13 +203,13 @@ impl Move<'_> {
     }
 
     /// Returns the directory with the files that the project has got over ssh.
-    pub(super) fn uploads(&self) -> Result<PathBuf, Failure> {
+    pub(crate) fn uploads(&self) -> Result<PathBuf, Error> {
         let data_root = std::path::absolute(&self.engine.config().data_root)?;
         Ok(engine::uploads::directory(&data_root, &self.name))
     }
 
     /// Removes the data that was copied, unless it is in a folder of the user.
-    fn remove_originals(&self, plan: &Plan) -> Result<(), Failure> {
+    fn remove_originals(&self, plan: &Plan) -> Result<(), Error> {
         let volumes = self.engine.volumes();
         let base = self.uploads()?;
         let mut uploaded = Vec::new();
@@ -250,25 +231,21 @@ impl Move<'_> {
                 )),
                 Origin::AnonymousVolume { name, .. } => volumes.remove(name, true)?,
                 Origin::Files(_) if source.starts_with(&base) => uploaded.push(source.as_path()),
-                Origin::Files(path) => print(&format!(
+                Origin::Files(path) => self.frontend.print(&format!(
                     "{path} is no longer used: its data is in volume {volume} now. `up` sends your edits there. If it is only data, move it out of the project, and keep its mount\n"
                 ))?,
             }
         }
-        Ok(uploads::remove_moved(&base, &uploaded)?)
+        Ok(engine::uploads::remove_moved(&base, &uploaded)?)
     }
 }
 
 /// Whether something has written to a directory or file since the copies were complete.
-pub(super) fn is_written(path: &Path, plan: &Plan) -> Result<bool, Failure> {
+pub(crate) fn is_written(path: &Path, plan: &Plan) -> Result<bool, Error> {
     let Some(copied_at) = plan.copied_at else {
         return Ok(false);
     };
     Ok(!changed_since(path, copied_at)?.paths.is_empty())
-}
-
-pub(super) fn tell(kind: &str, name: &str, text: &str) {
-    report(Event::Progress { kind, name, text });
 }
 
 /// Returns the labels that a node would give the volume if it created that for a task.

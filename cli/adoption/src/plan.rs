@@ -12,27 +12,27 @@ use spec::restart::RestartPolicy;
 
 /// A container of the project, as it was before the move.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Member {
-    pub(super) id: String,
-    pub(super) name: String,
+pub(crate) struct Member {
+    pub(crate) id: String,
+    pub(crate) name: String,
     /// The name of its service in the files.
-    pub(super) service: String,
-    pub(super) is_active: bool,
-    pub(super) restart: RestartPolicy,
+    pub(crate) service: String,
+    pub(crate) is_active: bool,
+    pub(crate) restart: RestartPolicy,
     /// Its volumes, and the paths of the host that it mounts.
     #[serde(skip)]
-    pub(super) mounts: Vec<Mounted>,
+    pub(crate) mounts: Vec<Mounted>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Mounted {
-    pub(super) target: PathBuf,
-    pub(super) read_only: bool,
-    pub(super) data: Data,
+pub(crate) struct Mounted {
+    pub(crate) target: PathBuf,
+    pub(crate) read_only: bool,
+    pub(crate) data: Data,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Data {
+pub(crate) enum Data {
     Path(PathBuf),
     Volume(String),
     AnonymousVolume { name: String, path: PathBuf },
@@ -40,66 +40,81 @@ pub(super) enum Data {
 
 /// What a move does.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Plan {
-    pub(super) members: Vec<Member>,
+pub(crate) struct Plan {
+    pub(crate) members: Vec<Member>,
     /// The networks of the project. They get other names, because the stack needs theirs.
-    pub(super) networks: Vec<String>,
+    pub(crate) networks: Vec<String>,
     /// The named volumes, which the stack uses as they are.
-    pub(super) volumes: BTreeSet<String>,
+    pub(crate) volumes: BTreeSet<String>,
     /// The volumes whose backups the cluster makes from now on.
-    pub(super) backed_up: BTreeSet<String>,
-    pub(super) copies: Vec<DataCopy>,
+    pub(crate) backed_up: BTreeSet<String>,
+    pub(crate) copies: Vec<DataCopy>,
     /// Why the project has to stop before the stack starts; `None` if both may run for a while.
-    pub(super) pause: Option<String>,
+    pub(crate) pause: Option<String>,
     /// When the copies were complete.
-    pub(super) copied_at: Option<Timestamp>,
+    pub(crate) copied_at: Option<Timestamp>,
 }
 
 /// Data that the stack needs in a volume with another name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct DataCopy {
+pub(crate) struct DataCopy {
     /// The directory or file on this host.
-    pub(super) source: PathBuf,
-    pub(super) volume: String,
-    pub(super) origin: Origin,
+    pub(crate) source: PathBuf,
+    pub(crate) volume: String,
+    pub(crate) origin: Origin,
     /// Whether an undo has begun to overwrite the source.
-    pub(super) is_returning: bool,
+    pub(crate) is_returning: bool,
 }
 
+/// The place from which data is copied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Origin {
+pub enum Origin {
     /// A bind mount with this relative path.
     Files(String),
+    /// An anonymous volume of one replica.
     AnonymousVolume {
+        /// The name of the volume.
         name: String,
         /// The full name of the service.
         service: String,
+        /// The slot of the task that gets the data.
         slot: u64,
+        /// The path in the container.
         target: String,
     },
 }
 
 /// Why a project can't become this stack.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Obstacle {
+pub enum Obstacle {
     /// The stack has no service for this container.
     Orphan(String),
     /// The stack would not show what a container has at a path.
-    OtherData { container: String, target: PathBuf },
+    OtherData {
+        /// The name of the container.
+        container: String,
+        /// The path in the container.
+        target: PathBuf,
+    },
     /// A mount of this absolute path shows data that is going to be a volume.
-    MountedTwice { path: PathBuf, data: Origin },
+    MountedTwice {
+        /// The path on the host.
+        path: PathBuf,
+        /// The data that it shows.
+        data: Origin,
+    },
 }
 
 impl Plan {
     /// Plans the move of these containers, which are sorted by service and number. The relative
     /// bind mounts of the `stack` must have been replaced.
-    pub(super) fn new(
+    pub(crate) fn new(
         members: Vec<Member>,
         stack: &StackSpec,
         data_root: &Path,
     ) -> Result<Plan, Obstacle> {
         let mut plan = Plan::default();
-        for replicas in members.chunk_by(|one, other| one.service == other.service) {
+        for replicas in members.chunk_by(|left, right| left.service == right.service) {
             let name = format!("{}_{}", stack.name, replicas[0].service);
             let service = stack.services.iter().find(|service| service.name == name);
             let service = service.ok_or_else(|| Obstacle::Orphan(replicas[0].name.clone()))?;
@@ -134,7 +149,7 @@ impl Plan {
 
     /// Refuses a mount of the host that would show the original of a copy, but not the copy. A
     /// backup tool would go on saving the old data.
-    pub(super) fn refuse_other_mount(&self, path: &Path, data_root: &Path) -> Result<(), Obstacle> {
+    pub(crate) fn refuse_other_mount(&self, path: &Path, data_root: &Path) -> Result<(), Obstacle> {
         let shows_volumes = data_root.starts_with(path);
         let is_shown = |copy: &&DataCopy| {
             let is_files = matches!(copy.origin, Origin::Files(_));
@@ -238,7 +253,7 @@ fn reason_to_pause(members: &[Member], stack: &StackSpec) -> Option<String> {
 
 impl Origin {
     /// Whether it is the anonymous volume with this name.
-    pub(super) fn is_volume(&self, volume: &str) -> bool {
+    pub(crate) fn is_volume(&self, volume: &str) -> bool {
         matches!(self, Origin::AnonymousVolume { name, .. } if name == volume)
     }
 }
@@ -253,6 +268,8 @@ impl fmt::Display for Origin {
         }
     }
 }
+
+impl std::error::Error for Obstacle {}
 
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

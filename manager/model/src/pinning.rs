@@ -1,0 +1,26 @@
+//! Pins the image of a service to one version.
+
+use std::fmt::Display;
+
+use crate::{Platform, ServiceSpec};
+
+/// `redis` becomes `redis:latest@sha256:...`.
+pub fn pin(spec: &mut ServiceSpec, image: &str, digest: &impl Display, found: &[Platform]) {
+    spec.task.container.image = format!("{}@{digest}", tagged(image));
+    let mut platforms: Vec<Platform> = Vec::new();
+    for platform in found {
+        if !platforms.contains(platform) {
+            platforms.push(platform.clone());
+        }
+    }
+    spec.task.placement.platforms = platforms;
+}
+
+/// Returns the name of an image with its tag, which is `latest` if it has none.
+pub fn tagged(image: &str) -> String {
+    if image.rsplit('/').next().unwrap_or_default().contains(':') {
+        image.to_owned()
+    } else {
+        format!("{image}:latest")
+    }
+}
