@@ -1,6 +1,19 @@
 #![forbid(unsafe_code)]
 //! Container images: registry client, image store, layers and snapshots.
 //!
+//! This pulls an image:
+//!
+//! ```no_run
+//! use images::{NoProgress, PullOptions, Reference, Store};
+//!
+//! let store = Store::open("/srv/images")?;
+//! let name: Reference = "registry.example.org/shop:2".parse()?;
+//!
+//! let image = images::pull(&store, &name, &PullOptions::default(), &NoProgress)?;
+//! println!("{name} is {}", image.id);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! [`pull`] downloads an image into a [`Store`]. [`Store::prepare`] creates the directories for a
 //! container's root file system, which the runtime mounts with overlayfs inside the container's
 //! mount namespace. [`Store::draft_layer`] and [`Store::create_image`] make new images. [`push`]

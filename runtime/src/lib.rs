@@ -1,5 +1,21 @@
 //! The OCI runtime behind `minirun`: runs containers with Linux namespaces and cgroups.
 //!
+//! This starts a container from a bundle, and removes it:
+//!
+//! ```no_run
+//! use runtime::{ContainerId, CreateOptions, Runtime};
+//!
+//! let runtime = Runtime::new("/run/minirun");
+//! let id: ContainerId = "web".parse()?;
+//!
+//! let mut container = runtime.create(&id, "/srv/bundle".as_ref(), CreateOptions::default())?;
+//! container.start()?;
+//!
+//! let force = true;
+//! runtime.delete(&id, force)?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! [`Runtime`] manages the containers of a state directory: create, start, kill, delete, exec and
 //! the other operations of the OCI runtime specification. The parent process validates the
 //! specification and makes an immutable plan, which the container's init carries out.

@@ -2,6 +2,17 @@
 //! command line, compose files, managers and nodes all use them. This crate has no access to files
 //! or the network.
 //!
+//! This parses the value of `--publish`:
+//!
+//! ```
+//! use spec::port::PortSpec;
+//!
+//! let ports: PortSpec = "8080-8081:80-81".parse()?;
+//! assert_eq!(ports.pairs().collect::<Vec<_>>(), [(8080, 80), (8081, 81)]);
+//! assert!("8080:http".parse::<PortSpec>().is_err());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! Each notation is a type with `FromStr`, or a function if a type has several notations. Each
 //! error contains the value and a valid example.
 

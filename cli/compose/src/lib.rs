@@ -2,6 +2,25 @@
 //! Compose files: read, filled in, laid over each other, checked, and turned into what a cluster
 //! deploys or one host runs.
 //!
+//! This loads a stack:
+//!
+//! ```
+//! use compose::{Request, Source};
+//!
+//! let file = "services: {web: {image: 'nginx:${TAG:-1.27}'}}";
+//! let loaded = compose::load(&Request {
+//!     stack: "shop".to_owned(),
+//!     files: vec![Source::Stdin(file.to_owned())],
+//!     directory: "/srv/shop".into(),
+//!     ..Request::default()
+//! })?;
+//!
+//! let web = &loaded.stack.services[0];
+//! assert_eq!(web.name, "shop_web");
+//! assert_eq!(web.task.container.image, "nginx:1.27");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! The files become trees whose every node knows its place (`read`), short forms become long ones
 //! (`canonical`), several files one (`project`), and that a [`StackSpec`] or a [`Project`]
 //! (`convert`). Nothing of a file is left unread: an unsupported key is a [`Warning`], an unknown

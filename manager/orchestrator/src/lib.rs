@@ -3,6 +3,25 @@
 //! and new IDs; the output is a [`Plan`] of changes, which the caller commits. There is no clock,
 //! no randomness, no file access and no async task, so the same input gives the same plan.
 //!
+//! This plans a deployment, without carrying it out:
+//!
+//! ```no_run
+//! # let view = store::View::default();
+//! # let stack = model::StackSpec::default();
+//! # let now = spec::Timestamp::default();
+//! let mut last_id = 0;
+//! let mut new_id = || {
+//!     last_id += 1;
+//!     last_id.to_string()
+//! };
+//!
+//! let plan = orchestrator::stack::deploy(&view, &stack, "up", now, &mut new_id)?;
+//! for change in &plan.planned {
+//!     println!("{:?} {} {}", change.kind, change.noun, change.name);
+//! }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! - [`service`]: the tasks of a service: slots, restarts, jobs. [`rollout`] paces updates,
 //!   [`gate`] delays starts, [`restart`] delays restarts, and [`reaper`] removes old tasks. Before
 //!   a task stops, every node must know that it no longer receives requests (`drain`, [`acks`]).

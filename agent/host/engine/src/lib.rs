@@ -1,6 +1,22 @@
 #![forbid(unsafe_code)]
 //! Local containers, with no daemon: an image, the runtime and the network put together.
 //!
+//! This runs a container to its end:
+//!
+//! ```no_run
+//! use engine::{Config, Engine, RunSpec, Stdio};
+//!
+//! let engine = Engine::open(Config::defaults()?)?;
+//! let containers = engine.containers();
+//!
+//! let container = containers.create(&RunSpec::new("hello-world"))?;
+//! containers.start(container.id(), Stdio::Detached)?;
+//!
+//! let status = containers.wait(container.id())?;
+//! println!("{} has ended: {status:?}", container.name());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! Several processes may open the [`Engine`] at once, because all shared state is in files, and
 //! every change is one rename, symbolic link or lock. A container is a directory below
 //! `containers/`: it exists from the moment its `container.json` is there. It runs as long as its
