@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use mirror::{Mirror, Pass};
@@ -9,7 +10,7 @@ use spec::Timestamp;
 use spec::provenance::Provenance;
 
 use super::freeze::Writers;
-use super::store::{Draft, now, refusal};
+use super::store::{Draft, now, refusal, sync_file_system};
 use crate::base::Base;
 use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
@@ -17,6 +18,9 @@ use crate::volume::{self, Volume};
 
 /// After a longer pass, so much has changed that another one before the pause is worth its time.
 const SHORT_PASS: Duration = Duration::from_millis(500);
+
+/// The pause between two syncs beside a pass.
+const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Temporary copies of some volumes. Taking them again only copies what has changed.
 #[derive(Debug)]
@@ -99,7 +103,7 @@ impl Capture {
 
         self.provenances = copies.provenances(&self.volumes)?;
         let at = now();
-        self.pass(copies.base, Pass::Last)?;
+        while_syncing(copies.base, || self.pass(copies.base, Pass::Last))?;
         Ok(CaptureTiming {
             at,
             paused: Duration::ZERO,
@@ -139,4 +143,25 @@ impl Capture {
         }
         Ok(())
     }
+}
+
+/// Lets the disk write beside a `pass`, which is busy hashing, so that the sync after it is short.
+fn while_syncing(base: &Base, pass: impl FnOnce() -> Result<()>) -> Result<()> {
+    let volumes = base.layout.volumes();
+    let (running, ended) = mpsc::channel::<()>();
+
+    std::thread::scope(|scope| {
+        let syncs = scope.spawn(move || {
+            while ended.recv_timeout(SYNC_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                sync_file_system(&volumes)?;
+            }
+            Ok(())
+        });
+
+        let result = pass();
+        drop(running);
+
+        // The kernel reports a failed write only once, so a later sync would not.
+        result.and(syncs.join().expect("syncing doesn't panic"))
+    })
 }
