@@ -54,7 +54,9 @@ checksum() {
 
 # A function, so that a script that was cut off does nothing.
 main() {
-    case $source in '' | -*) fail 'name the URL or the folder of the release: sh install.sh SOURCE, or sh install.sh . for this folder' ;; esac
+    case $source in
+        '' | -*) fail 'name the URL or the folder of the release: sh install.sh SOURCE, or sh install.sh . for this folder' ;;
+    esac
     [ "$(id -u)" = 0 ] || fail 'the installation needs root; use sudo'
     file=$(file_for_this_host)
     expected=$(echo "$checksums" | grep -F "  $file") || fail "this release has no $file"

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Makes a machine of the lab a member of its cluster: installs the package from /vagrant/files, starts minid, creates the cluster
-# (node1) or joins it (the others). It needs no Internet. It is idempotent: another run only finishes steps that were interrupted.
+# Makes a machine of the lab a member of its cluster: installs the package from /vagrant/files, starts minid, creates
+# the cluster (node1) or joins it (the others). It needs no Internet. It is idempotent: another run only finishes steps
+# that were interrupted.
 #
 # LAB_FILES     the folder with the package and the private ssh key that all machines join with (/vagrant/files)
 # LAB_MANAGER   address of the manager (192.168.56.11)
@@ -33,17 +34,21 @@ install_package() {
     package=
     for file in "$files"/mini_*.deb; do
         [ -e "$file" ] || continue
-        if [ -z "$package" ] || dpkg --compare-versions "$(dpkg-deb -f "$file" Version)" gt "$(dpkg-deb -f "$package" Version)"; then
+        if [ -z "$package" ] ||
+            dpkg --compare-versions "$(dpkg-deb -f "$file" Version)" gt "$(dpkg-deb -f "$package" Version)"; then
             package=$file
         fi
     done
-    [ -n "$package" ] || die "there is no package of mini in $files: put one there (\`make lab-files\` builds it), copy the files (\`vagrant rsync\`, or \`vagrant/lab up\`) and provision again"
+    [ -n "$package" ] ||
+        die "there is no package of mini in $files: put one there (\`make lab-files\` builds it), copy the files (\`vagrant rsync\`, or \`vagrant/lab up\`) and provision again"
     sum=$(sha256sum <"$package")
-    if [ "$(cat /var/lib/mini-lab/package 2>/dev/null)" = "$sum" ] && [ "$(dpkg-query -W -f '${db:Status-Status}' mini 2>/dev/null)" = installed ]; then
+    if [ "$(cat /var/lib/mini-lab/package 2>/dev/null)" = "$sum" ] &&
+        [ "$(dpkg-query -W -f '${db:Status-Status}' mini 2>/dev/null)" = installed ]; then
         return
     fi
     say "installs ${package##*/}"
-    DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install "$package" >/var/log/lab-package.log 2>&1 </dev/null || {
+    DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install "$package" >/var/log/lab-package.log 2>&1 \
+        </dev/null || {
         cat /var/log/lab-package.log >&2
         die "the package could not be installed; fix the error above and provision again"
     }
@@ -119,12 +124,14 @@ END
     grep -qsxF "$line" /root/.ssh/authorized_keys || echo "$line" >>/root/.ssh/authorized_keys
 }
 
-# Prints node1's answer (see above). node1 may still be starting, and slow: if clients time out early and retry, its sshd never gets to
-# answer.
+# Prints node1's answer (see above). node1 may still be starting, and slow: if clients time out early and retry, its
+# sshd never gets to answer.
 ask_manager() {
-    until answer=$(ssh -i "$1" -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o ConnectTimeout=60 \
+    until answer=$(ssh -i "$1" -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null \
+        -o LogLevel=ERROR -o ConnectTimeout=60 \
         -o ServerAliveInterval=20 "root@$manager" "$name $(ask NodeID)" 2>/tmp/lab-ssh </dev/null); do
-        [ "$(cut -d. -f1 /proc/uptime)" -lt "$deadline" ] || die "the manager at $manager has not let this machine in within $max_wait s ($(tail -n 1 /tmp/lab-ssh)): check that node1 is up, provisioned, and reachable from here (ping $manager), then provision $name again"
+        [ "$(cut -d. -f1 /proc/uptime)" -lt "$deadline" ] ||
+            die "the manager at $manager has not let this machine in within $max_wait s ($(tail -n 1 /tmp/lab-ssh)): check that node1 is up, provisioned, and reachable from here (ping $manager), then provision $name again"
         sleep 1
     done
     echo "$answer"
@@ -134,7 +141,8 @@ begin_cluster() {
     case $(ask LocalNodeState) in
     inactive)
         # shellcheck disable=SC2086
-        minictl cluster init --advertise-addr "$address" ${LAB_INIT:-} >/dev/null || die 'the cluster could not be created; fix the error above and provision again'
+        minictl cluster init --advertise-addr "$address" ${LAB_INIT:-} >/dev/null ||
+            die 'the cluster could not be created; fix the error above and provision again'
         say "has made a cluster, and is its manager at $address:2377"
         ;;
     active) ;;
