@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_few_managers_are_told_with_what_to_do() {
+    fn too_few_managers_are_reported_with_advice() {
         let table = [
             (0, 0, None),
             (1, 1, None),
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_still_be_lost_is_told() {
+    fn the_remaining_fault_tolerance_is_reported() {
         let table = [
             (1, 1, "1 manager, quorum 1, no manager may fail"),
             (3, 3, "3 managers, quorum 2, tolerates the loss of 1"),

@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_works_on_no_host_is_refused() {
+    fn invalid_configurations_are_refused() {
         fn check(change: fn(&mut ContainerConfig), refused: Option<&str>) {
             let mut config = ContainerConfig {
                 image: "nginx:1.27".to_owned(),

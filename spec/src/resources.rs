@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_no_host_can_set_is_refused() {
+    fn impossible_limits_are_refused() {
         fn check(memory: Option<&str>, swap: Option<&str>, valid: bool) {
             let requested = Resources {
                 memory: memory.map(|text| text.parse().unwrap()),

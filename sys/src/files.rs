@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_has_no_names_and_is_removed_already() {
+    fn a_missing_directory_is_empty_and_counts_as_removed() {
         let directory = tempfile::tempdir().unwrap();
         let missing = directory.path().join("missing");
         assert!(names(&missing).unwrap().is_empty());

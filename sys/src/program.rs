@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_program_prints_is_bounded() {
+    fn the_output_of_a_program_is_bounded() {
         let run = |script| {
             let mut command = Command::new("sh");
             command

@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_lines_are_refused() {
         refused("A=1\nB C=2", 2, "`B C=2` is not NAME=value");
         refused("=1", 1, "is not NAME=value");
         refused("a$b", 1, "is not NAME=value");

@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_yaml_is_refused() {
         refused(
             "a: 1\nb: 2\na: 3\n",
             "duplicate key `a`: first used in line 1",

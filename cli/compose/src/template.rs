@@ -365,14 +365,14 @@ mod tests {
     }
 
     #[test]
-    fn unset_names_are_told() {
+    fn unset_variables_are_reported() {
         let filled = substitute("$A ${B} ${C:-} ${SET}", &known).expect("filled");
         let names: Vec<&str> = filled.unset.iter().map(|(name, _)| name.as_str()).collect();
         assert_eq!(names, ["A", "B"]);
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_templates_are_refused() {
         refused(
             "a ${UNSET:?give me one}",
             "${UNSET:?give me one}",

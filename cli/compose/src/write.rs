@@ -193,7 +193,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_reads_the_same(text in "[ -~\n\té\u{7f}]{0,40}") {
+        fn written_files_read_back_the_same(text in "[ -~\n\té\u{7f}]{0,40}") {
             let node = Node::list(vec![Node::text(&*text, at())], at());
             let read = read(&write(&node), at().file).expect("it is YAML");
             let list = read[0].as_list().expect("a list");

@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_advised_exists() {
+    fn every_advised_alternative_exists() {
         let verbs = VERBS.iter().map(|(_, _, instead)| *instead);
         for instead in verbs.chain(FLAGS.iter().map(|(_, _, instead)| *instead)) {
             for quoted in instead
@@ -514,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn what_exists_needs_no_advice() {
+    fn existing_commands_have_no_alternative() {
         for (after, verbs, _) in VERBS {
             let command = path(after);
             for verb in *verbs {

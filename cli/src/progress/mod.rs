@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_news_is_told_once() {
+    fn each_event_is_printed_once() {
         let mut layers = Layers::default();
         let mut told = Vec::new();
         let now = Duration::ZERO;

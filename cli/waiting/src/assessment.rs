@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_to_wait_for_decides() {
+    fn the_remaining_work_decides_the_result() {
         fn service(
             converged: bool,
             failed: bool,

@@ -362,7 +362,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_it_ended_is_told_in_words_and_in_the_exit_code() {
+    fn each_outcome_has_a_message_and_an_exit_code() {
         fn check(ended: &WaitOutcome, code: i32, expected: &[&str]) {
             let messages = messages("stack shop", "the deployment", ended);
             assert_eq!(messages, expected);

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_the_way_is_told_once() {
+    fn an_obstacle_is_printed_once() {
         let gate = ReasonKind::Gate.with("db service_healthy 0/2, 00:01, deadline 04:59");
         let later = ReasonKind::Gate.with("db service_healthy 1/2, 00:13, deadline 04:47");
         let crash = ReasonKind::Obstacle.with("failed: task: non-zero exit (3)");
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_is_told_when_it_begins_and_ends() {
+    fn the_start_and_the_end_of_an_update_are_printed() {
         let rolls = |state: RolloutState, converged: bool| ServiceProgress {
             rollout: Some(state),
             converged,
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_is_removed_is_told() {
+    fn the_removal_of_a_service_is_printed() {
         let mut plain = PlainOutput::default();
         let leaving = ServiceProgress {
             leaving: true,

@@ -273,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_does_not_know_a_setting_does_not_change_it() {
+    fn an_omitted_setting_is_not_changed() {
         let mut cluster = Cluster::default();
         for (sent, kept) in [
             (None, None),

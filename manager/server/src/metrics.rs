@@ -287,7 +287,7 @@ mod tests {
     use super::{add_state, encode};
 
     #[test]
-    fn the_state_is_told_in_the_format_of_prometheus() {
+    fn the_state_is_encoded_for_prometheus() {
         let mut node = Node {
             id: "n".to_owned(),
             ..Node::default()

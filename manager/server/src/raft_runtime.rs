@@ -99,7 +99,7 @@ mod tests {
     use super::RaftRuntime;
 
     #[tokio::test]
-    async fn what_runs_there_runs_on_its_thread_until_it_ends() {
+    async fn work_runs_on_the_raft_thread_until_it_ends() {
         let runtime = RaftRuntime::start().expect("a thread");
         let name = || std::thread::current().name().map(str::to_owned);
         assert_eq!(

@@ -58,7 +58,7 @@ fn the_page_shows_and_changes_a_cluster() {
 }
 
 #[test]
-fn the_page_survives_failures_and_refuses_strangers() {
+fn the_page_survives_failures_and_refuses_unauthorized_clients() {
     let Some(cluster) = cluster(3, 0, "") else {
         return;
     };

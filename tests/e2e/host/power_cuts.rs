@@ -120,7 +120,7 @@ impl Machine {
 }
 
 #[test]
-fn what_a_command_has_acknowledged_is_there_after_a_cut() {
+fn acknowledged_changes_survive_a_power_cut() {
     let Some(machine) = Machine::start() else {
         return;
     };

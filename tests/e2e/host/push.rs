@@ -21,7 +21,7 @@ pub(crate) fn pulled(host: &mut tests::Host, name: &str, image: &Image) -> Strin
 }
 
 #[test]
-fn what_is_pushed_after_a_login_is_pulled_by_others() {
+fn an_image_that_is_pushed_after_a_login_can_be_pulled_by_others() {
     let mut host = tests::host!();
     let registry = Registry::start(host.namespaces(), &host.path("private"), 5001, Some(()));
     let image = versioned("one", Compression::Gzip);

@@ -358,7 +358,7 @@ fn a_user_reaches_the_cluster_but_no_containers_of_others() {
 }
 
 #[test]
-fn a_user_is_told_what_the_host_lacks() {
+fn missing_prerequisites_are_named() {
     let mut host = tests::host!();
     let image = host.registry().push("busybox", "latest", &Image::busybox());
     let foreign = Layer::new().entry("far", EntryType::Regular, 0o644, (70_000, 0), "", &[]);

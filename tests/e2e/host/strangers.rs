@@ -42,7 +42,7 @@ fn is_seen_as(client: &Namespaces, target: &str, expected: &str) {
 }
 
 #[test]
-fn a_stranger_never_gets_an_inside_address() {
+fn an_outside_client_never_gets_an_inside_address() {
     let mut host = tests::host!();
     let image = host.busybox();
     let peer = peer(&host);
@@ -116,7 +116,7 @@ fn a_stranger_never_gets_an_inside_address() {
 }
 
 #[test]
-fn a_stranger_is_not_the_gateway_without_root() {
+fn an_outside_client_is_not_the_gateway_without_root() {
     let mut host = tests::host!();
     let image = host.registry().push("busybox", "latest", &Image::busybox());
     let peer = peer(&host);

@@ -82,7 +82,7 @@ fn is_open(target: &str) -> bool {
 }
 
 #[test]
-fn only_published_ports_answer_strangers() {
+fn only_published_ports_answer_outside_clients() {
     let cluster = tests::cluster_with_client!(1, 1);
     cluster.on("node1", "network create -d overlay shop").ok();
     cluster.serve(

@@ -172,7 +172,7 @@ fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
 }
 
 #[test]
-fn a_person_fails_over_to_a_copy_and_is_told_its_age() {
+fn a_manual_failover_shows_the_age_of_the_copy() {
     let Some(lab) = LedgerCluster::start(1, 2) else {
         return;
     };

@@ -125,7 +125,7 @@ fn failures_are_excused_or_not() {
 }
 
 #[test]
-fn what_should_not_have_been_is_named() {
+fn unexpected_failures_are_named() {
     let flushed = Event::Flush("node2".to_owned());
     let none = [0.0; 4];
     let spans = [

@@ -76,7 +76,7 @@ fn a_missed_limit_fails_the_table_and_a_missed_goal_does_not() {
 }
 
 #[test]
-fn what_autocannon_tells_is_added() {
+fn the_results_of_autocannon_are_added() {
     let mut sum = Outcome::default();
     let told = serde_json::json!({
         "requests": {"total": 100}, "errors": 3, "timeouts": 1, "non2xx": 2, "latency": {"p99": 7},

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_is_told_from_who_talks() {
+    fn listening_sockets_are_told_apart_from_connected_ones() {
         use std::net::{TcpListener, TcpStream, UdpSocket};
         let check = |protocol, port: u16, expected: bool| {
             assert_eq!(

@@ -328,7 +328,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_asks_a_reserved_udp_port_by_ipv6_is_refused() {
+    fn a_reserved_udp_port_refuses_ipv6_clients() {
         let mapping = PortMapping {
             host_ip: None,
             host_port: 0,

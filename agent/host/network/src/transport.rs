@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_fits_into_a_packet() {
+    fn the_payload_size_of_a_packet() {
         fn check(underlay: u32, plain: u32, encrypted: u32) {
             assert_eq!(Transport::Plain.mtu(underlay), plain);
             assert_eq!(Transport::Encrypted.mtu(underlay), encrypted);

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_open() {
+    fn open_flows_are_counted() {
         fn check(tcp_state: Option<u8>, assured: bool, remaining: u32, expected: bool) {
             let flow = Flow {
                 protocol: if tcp_state.is_some() {

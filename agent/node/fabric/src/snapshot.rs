@@ -56,7 +56,7 @@ mod tests {
     use crate::table;
 
     #[test]
-    fn it_comes_back_as_it_was() {
+    fn a_snapshot_restores_the_same_state() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("network").join(FILE);
         assert_eq!(Snapshot::load(&path).unwrap(), None);

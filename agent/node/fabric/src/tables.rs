@@ -199,7 +199,7 @@ mod tests {
     use crate::table::{self, samples};
 
     #[test]
-    fn what_the_kernel_refuses_keeps_nothing_else_from_being_written() {
+    fn a_refused_element_does_not_block_the_others() {
         in_own_netns(|| {
             let wanted = |fabric| DesiredTables {
                 ip: table::of(fabric, &BTreeSet::new()),

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_prometheus_reads() {
+    fn counters_are_encoded_for_prometheus() {
         let counters = Counters::default();
         counters.count(false, 0);
         let backend = BackendStats {

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_second_is_told() {
+    fn a_duplicate_route_is_reported() {
         let mut table = Table::default();
         let hosts = ["a.org".to_owned(), "*.b.org".to_owned()];
         assert!(table.add(&hosts[..1], "/x", &1).is_empty());

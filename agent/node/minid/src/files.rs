@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_later_version_left_is_refused() {
+    fn files_of_a_later_version_are_refused() {
         fn check(text: &str, refused: Option<&str>) {
             let home = tempfile::tempdir().expect("a directory");
             let files = Files::under(home.path());

@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_changed_is_reported() {
+    fn changes_are_reported() {
         let mut reported = HostState {
             description: NodeDescription::default(),
             boot_id: 1,

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_status_is_told_once_and_again_when_nobody_answered() {
+    fn the_newest_status_is_sent_once_and_again_after_a_failure() {
         let mut outbox = Outbox::default();
         outbox.put("a", said("1"));
         outbox.put("a", said("2"));

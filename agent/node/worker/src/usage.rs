@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_told_of_own_tasks_and_others_while_there_are_some() {
+    fn requests_to_local_and_remote_tasks_are_reported_while_there_are_any() {
         let mut meter = Meter::default();
         let mut check = |at_ms: u64, rates: &[(&str, f64)], expected: &[(&str, f64)]| {
             let reading = Reading {

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused() {
+    fn invalid_volumes_are_refused() {
         refused(":/data", "the part before or after a colon is empty");
         refused("db:", "the part before or after a colon is empty");
         refused("/a:/b:or", "unknown mount option `or`; did you mean");

@@ -138,7 +138,7 @@ stdin:2:3: services.a b: a name must have only letters, digits, `_`, `.` and `-`
 }
 
 #[test]
-fn what_is_asked_for() {
+fn errors_in_the_request() {
     let refused = |request: &Request, expected: &str| {
         let error = load(request).expect_err(expected).to_string();
         assert!(error.contains(expected), "{error}");

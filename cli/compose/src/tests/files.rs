@@ -88,7 +88,7 @@ fn short_and_long_forms() {
 }
 
 #[test]
-fn what_belongs_to_a_node() {
+fn settings_that_belong_to_a_node() {
     check("node", &request(&["node.yml"]));
 }
 
@@ -124,7 +124,7 @@ fn profiles() {
 }
 
 #[test]
-fn what_is_not_done_is_told() {
+fn ignored_keys_get_a_warning() {
     check("unsupported", &request(&["unsupported.yml"]));
 }
 

@@ -112,7 +112,7 @@ fn pages_below(directory: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn what_the_documents_name_can_be_typed() {
+fn every_command_in_the_documents_parses() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut pages = pages_below(&repository.join("docs"));
     assert!(pages.len() > 20, "{pages:?}");

@@ -44,7 +44,7 @@ fn every_verb_has_an_example() {
 }
 
 #[test]
-fn what_is_looked_for_first_stands_first() {
+fn the_most_used_entries_come_first() {
     let line = "minictl service update --help".split(' ');
     let help = CommandLine::try_parse_from(line).unwrap_err();
     let help = help.render().to_string();
@@ -226,7 +226,7 @@ fn dockers_spellings_are_understood() {
 }
 
 #[test]
-fn what_docker_refuses_is_refused() {
+fn lines_that_docker_refuses_are_refused() {
     fn check(line: &str, expected: ErrorKind) {
         match parse(line) {
             Ok(_) => panic!("{line} was understood"),

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn what_scripts_ask_for_is_there() {
+    fn the_fields_that_scripts_use_exist() {
         fn check(template: &str, expected: &str) {
             let object = object(&sample::container());
             let text = Template::parse(template).and_then(|template| template.render(&object));

@@ -193,7 +193,7 @@ mod tests {
     use crate::arguments::line::CommandLine;
 
     #[test]
-    fn who_names_something_else_is_told_what_to_type() {
+    fn the_name_of_another_kind_of_object_gets_a_suggestion() {
         fn check(found: &ClusterObject, verb: &str, name: &str, expected: &str) {
             assert_eq!(advice(found, verb, name), expected);
         }

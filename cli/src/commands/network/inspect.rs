@@ -73,7 +73,7 @@ mod tests {
     use super::joined;
 
     #[test]
-    fn a_network_of_the_cluster_is_told_whole_with_what_is_here() {
+    fn a_cluster_network_is_shown_with_its_local_parts() {
         let whole = json!({"Name": "shop", "Peers": [1, 2], "IPAM": "10.0.1.0/24"});
         let here = json!({"Name": "shop", "Bridge": "b", "IPAM": "10.0.1.16/28", "Containers": {"c": 1}, "MTU": 1450});
         let told = joined(whole, &here);

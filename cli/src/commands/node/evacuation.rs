@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_move_is_told_with_the_reason() {
+    fn tasks_that_cannot_move_are_listed_with_the_reason() {
         use TaskState::{Pending, Ready, Running, Shutdown};
         let why = "no suitable node";
         let stays = || view("n", Running, Running, "");

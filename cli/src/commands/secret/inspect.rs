@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_secret_holds_is_never_shown() {
+    fn the_value_of_a_secret_is_never_shown() {
         let secret = Secret {
             spec: SecretSpec {
                 name: "key".to_owned(),

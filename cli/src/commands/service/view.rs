@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_is_shown_and_what_keeps_it_from_changing() {
+    fn running_tasks_and_obstacles_are_shown() {
         fn check(running: &[&str], change: impl FnOnce(&mut ServiceView), expected: (&str, &str)) {
             let mut view = view(ServiceMode::Global(model::Global {}), 0);
             view.images = running.iter().map(|image| (*image).to_owned()).collect();

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_is_marked_for_people() {
+    fn the_running_deployment_is_marked() {
         let mut service = ServiceSpec::default();
         service.task.container.image = "blog:2@sha256:aa".to_owned();
         let deployment = Deployment {

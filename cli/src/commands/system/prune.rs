@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_went_is_told() {
+    fn removed_objects_are_listed() {
         fn check(report: &PruneReport, expected: &str) {
             assert_eq!(summary(report), expected);
         }

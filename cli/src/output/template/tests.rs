@@ -131,7 +131,7 @@ fn a_row_has_labels() {
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn template_errors_are_named() {
     fn check(template: &str, named: &str) {
         let error = rendered(template, &container()).unwrap_err();
         assert!(error.starts_with("template: "), "{template}: {error}");

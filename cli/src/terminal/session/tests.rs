@@ -85,7 +85,7 @@ fn put(channel: &mut Channel, packet: &Packet) {
 }
 
 #[test]
-fn input_goes_in_output_comes_out_and_the_code_is_told() {
+fn input_output_and_exit_code_are_forwarded() {
     let (ended, out, err, _) = session(b"hello", options(true, false), |mut channel| {
         assert_eq!(next(&mut channel), Packet::Stdin(b"hello".to_vec()));
         assert_eq!(next(&mut channel), Packet::Stdin(Vec::new()));

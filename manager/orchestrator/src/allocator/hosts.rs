@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_hosts_use_is_found() {
+    fn the_ranges_of_hosts_are_found() {
         let nodes = [
             node("a", "10.0.1.5", &["10.0.1.0/24", "10.0.1.128/25"]),
             node("b", "10.0.2.5", &["10.0.2.0/24", "172.17.0.0/16"]),

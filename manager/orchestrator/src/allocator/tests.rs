@@ -236,7 +236,7 @@ fn a_network_gets_what_it_asks_for_or_the_lowest_that_is_free() {
 }
 
 #[test]
-fn what_is_freed_is_given_to_who_waits() {
+fn a_freed_resource_goes_to_a_waiting_object() {
     let mut state = state(
         cluster(&["10.0.0.0/24"], 24),
         vec![network("a", &[]), network("b", &[])],

@@ -331,7 +331,7 @@ fn published_ports_follow_the_tasks_to_another_network() {
 }
 
 #[test]
-fn what_is_on_no_network_has_no_endpoints() {
+fn a_service_without_networks_has_no_endpoints() {
     let mut web = web();
     web.spec.task.networks = vec![attachment("host", &[])];
     assert_eq!(of(&state(&web, &[SERVES]), &web), None);

@@ -124,7 +124,7 @@ fn the_time_in_which_images_are_pulled_does_not_count() {
 }
 
 #[test]
-fn another_revision_waits_anew() {
+fn a_new_revision_restarts_the_wait() {
     let mut scene = web_on_db();
     scene.update_gate("web");
     scene.now += Duration::from_secs(5);

@@ -109,7 +109,7 @@ fn looking_twice_changes_nothing() {
 }
 
 #[test]
-fn time_is_told_in_minutes_and_hours() {
+fn times_are_shown_in_minutes_and_hours() {
     for (ms, told) in [
         (0, "00:00"),
         (12_999, "00:12"),

@@ -49,7 +49,7 @@ fn a_task_is_proven_by_its_health_check_or_by_time() {
 }
 
 #[test]
-fn what_fails_again_and_again_is_not_waited_for() {
+fn a_crash_loop_is_not_waited_for() {
     fn check(what: &str, tasks: &[Task], now_ms: i64, expected: bool) {
         let tasks: Vec<&Task> = tasks.iter().collect();
         let found = keeps_failing(&tasks, MONITOR, MONITOR, at(now_ms));

@@ -46,7 +46,7 @@ fn warnings(spec: &StackSpec) -> Vec<String> {
 }
 
 #[test]
-fn what_can_never_come_true_is_refused() {
+fn impossible_conditions_are_refused() {
     let healthy = |db: ServiceSpec| stack(vec![db, needs(service("web"), &[("db", Healthy)])]);
     let error = refusal(&healthy(probed(service("db"), "NONE")));
     assert!(
@@ -188,7 +188,7 @@ fn services_move_in_waves() {
 }
 
 #[test]
-fn what_has_no_room_for_two_is_found_when_it_is_planned() {
+fn the_plan_finds_updates_without_room_for_two_tasks() {
     let host_port = |mut spec: ServiceSpec| {
         spec.endpoint.ports.push(PortSpec {
             target: 80,

@@ -165,7 +165,7 @@ fn the_same_twice_changes_nothing() {
 }
 
 #[test]
-fn what_is_asked_for_is_kept_without_its_secrets() {
+fn a_deployment_is_recorded_without_its_secrets() {
     let mut scene = Scene::new();
     up(&mut scene, &whole("a"));
     let id = known(&scene).id;
@@ -330,7 +330,7 @@ fn names_that_are_taken_are_refused() {
 }
 
 #[test]
-fn what_cannot_be_meant_is_refused() {
+fn invalid_stacks_are_refused() {
     let refused = |spec: &StackSpec| {
         let mut scene = Scene::new();
         let error = plan(&mut scene, spec).expect_err("it cannot be meant");

@@ -181,7 +181,7 @@ fn a_slot_runs_while_one_of_its_tasks_does() {
 }
 
 #[test]
-fn what_only_runs_for_the_moment_is_told() {
+fn unproven_tasks_are_reported() {
     let mut scene = Scene::new();
     scene.service("web", |_| {});
     scene.task("web", 1, |task| task.status.set_health(Health::Unprobed));
@@ -249,7 +249,7 @@ fn one_per_node_is_counted_by_nodes() {
 }
 
 #[test]
-fn reasons_are_told_once_with_how_many_they_are() {
+fn equal_reasons_are_listed_once_with_their_count() {
     let pending = "no suitable node (3 nodes: insufficient memory)";
     check(
         |scene| {
@@ -296,7 +296,7 @@ fn reasons_are_told_once_with_how_many_they_are() {
 }
 
 #[test]
-fn what_a_person_must_look_after_has_failed() {
+fn a_service_that_needs_an_operator_has_failed() {
     let rollout = |state: RolloutState| {
         move |scene: &mut Scene| {
             run(scene, 1..=3);
@@ -475,7 +475,7 @@ fn a_service_whose_tasks_end_and_stay_ended_converges() {
 }
 
 #[test]
-fn a_dependency_that_turned_ill_is_told() {
+fn a_dependency_that_became_unhealthy_is_reported() {
     let mut scene = Scene::new();
     scene.service("db", |_| {});
     scene.task("db", 1, |_| {});
@@ -492,7 +492,7 @@ fn a_dependency_that_turned_ill_is_told() {
 }
 
 #[test]
-fn who_waits_says_for_what_since_when_and_until_when() {
+fn a_wait_shows_its_reason_start_and_deadline() {
     let mut scene = Scene::new();
     scene.service("db", |db| db.spec.mode = replicas(2));
     scene.task("db", 1, |_| {});

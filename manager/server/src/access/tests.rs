@@ -296,7 +296,7 @@ fn a_node_is_not_told_that_it_was_removed_when_a_manager_was() {
 }
 
 #[test]
-fn who_knows_nothing_yet_believes_certificates() {
+fn a_manager_without_state_trusts_certificates() {
     let nothing = View::default();
     let ask = |peer, path| word(ask_with(&nothing, &HeaderMap::new(), Some(peer), path));
     assert_eq!(ask(certificate("m", Role::Manager), RAFT), "in");

@@ -188,7 +188,7 @@ mod tests {
     use std::time::{Duration, Instant};
 
     #[test]
-    fn some_are_told_at_once_and_the_others_one_after_another() {
+    fn sends_are_paced_after_a_first_burst() {
         let pacer = SendPacer::default();
         let now = Instant::now();
         for _ in 0..=SendPacer::BURST {

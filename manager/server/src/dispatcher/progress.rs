@@ -71,7 +71,7 @@ mod tests {
     use super::Progress;
 
     #[test]
-    fn a_node_covers_what_it_has_acknowledged_or_was_not_told() {
+    fn a_node_covers_the_versions_that_it_has_acknowledged_or_was_not_sent() {
         let node = Progress::default();
         assert_eq!(node.covered(7), 0, "it has no stream");
         node.expect();
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_while_it_is_being_told_is_still_to_be_told() {
+    fn a_change_during_a_send_stays_pending() {
         let node = Progress::default();
         node.begin();
         let expected = node.expected();

@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_says_is_bounded() {
+    fn the_description_of_a_node_is_bounded() {
         let label = |length: usize| NodeDescription {
             labels: [("disk".to_owned(), "x".repeat(length))].into(),
             ..NodeDescription::default()

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_last_good_deployment_needs_stays_until_another_one_has_worked() {
+    fn the_objects_of_the_last_good_deployment_stay_until_another_one_has_worked() {
         let mut secret = Secret::default();
         secret.spec.name = "password".to_owned();
         let uses = |task: &TaskSpec, _: &Secret| !task.container.secrets.is_empty();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_is_not_removed() {
+    fn objects_in_use_are_not_removed() {
         let mut secret = Secret::default();
         secret.spec.name = "password".to_owned();
         let uses = |task: &TaskSpec, secret: &Secret| {

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_used_when_every_node_has_been_told_of_it() {
+    fn a_key_is_used_when_every_node_has_received_it() {
         let start = Instant::now();
         let second = Duration::from_secs(1);
         let mut key_rotation = KeyRotation::default();

@@ -54,7 +54,7 @@ fn only_the_node_that_was_sent_may_call_back_and_once() {
 }
 
 #[test]
-fn what_nobody_waits_for_is_taken_back() {
+fn a_request_without_a_caller_is_cancelled() {
     let node_requests = NodeRequests::default();
     let streams = Arc::new(SessionStreams::default());
     drop(node_requests.give("n", streams.clone(), what(), logs().0));

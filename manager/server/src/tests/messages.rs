@@ -7,7 +7,7 @@ use crate::tests::place::Place;
 use crate::tests::services::{create, spec};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_and_a_person_are_told_of_all_that_there_is() {
+async fn nodes_and_clients_receive_all_objects() {
     const CONFIGS: usize = 11;
     const BYTES: usize = 450 << 10;
     let mut place = Place::new(&["w1"]).await;

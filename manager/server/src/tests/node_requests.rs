@@ -105,7 +105,7 @@ async fn logs_of_several_tasks_are_merged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_follows_sees_lines_as_they_come_and_takes_the_node_request_back() {
+async fn a_follower_gets_new_lines_and_cancels_the_request_when_it_leaves() {
     let (mut place, mut node) = place().await;
     let tasks = place.running("web", 2).await;
     let asked = LogsRequest {

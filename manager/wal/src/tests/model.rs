@@ -99,7 +99,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn what_was_acknowledged_is_there(steps in prop::collection::vec(step(), 1..60)) {
+    fn acknowledged_writes_survive(steps in prop::collection::vec(step(), 1..60)) {
         let mut disk = MemDisk::new();
         let mut log = open(&disk);
         let mut model = Model::default();

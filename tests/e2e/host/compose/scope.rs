@@ -109,7 +109,7 @@ fn variables_choose_the_same_files_and_volumes_as_in_docker_compose() {
 }
 
 #[test]
-fn one_off_containers_go_only_as_orphans_and_strangers_never() {
+fn one_off_containers_go_only_as_orphans_and_foreign_ones_never() {
     let shop = Shop::new(tests::host!());
     shop.write("services: {web: *base, old: {<<: *base, volumes: [/kept]}}");
     shop.run("up -d").ok();

@@ -119,7 +119,7 @@ services:
 }
 
 #[test]
-fn what_inspect_shows_creates_the_same_container() {
+fn the_output_of_inspect_creates_the_same_container() {
     let mut host = tests::host!();
     let image = host.busybox();
     let socket = DockerSocket::start(&host);

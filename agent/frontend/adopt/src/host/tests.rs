@@ -142,7 +142,7 @@ fn only_servers_without_data_run_twice() {
 
 #[test]
 #[rustfmt::skip]
-fn what_is_not_carried_over_is_named() {
+fn losses_are_named() {
     let check = |changes: Value, change: fn(&mut Survey), expected: &str| {
         let mut survey = survey(&[web(&changes)]);
         let diff = "/etc /etc/x /etc/x/release /image /t /anonymous /data /sbin /sbin/docker-init";

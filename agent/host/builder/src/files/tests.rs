@@ -146,7 +146,7 @@ fn files_arrive_where_docker_puts_them() {
 }
 
 #[test]
-fn what_cannot_be_copied_is_explained() {
+fn a_failed_copy_is_explained() {
     for (context, image, line, expected) in [
         ("f", "", "g /", "the build context has no file g"),
         (

@@ -140,7 +140,7 @@ fn replicas_show_one_instant_wherever_a_transfer_breaks() {
 }
 
 #[test]
-fn what_is_written_after_a_handover_is_kept_on_both_hosts() {
+fn writes_after_a_handover_are_kept_on_both_hosts() {
     let Some(hosts) = Hosts::new() else { return };
     let staged = Place::Staged("move".to_owned());
     let volumes = &hosts.volumes;

@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_said_is_dockers_default() {
+    fn omitted_settings_have_dockers_defaults() {
         let requested = HealthCheck {
             test: words("CMD true"),
             interval: Some(Duration::ZERO),

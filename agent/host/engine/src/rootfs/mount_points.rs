@@ -96,7 +96,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn what_cannot_carry_a_mount_is_in_the_way() {
+    fn an_unsuitable_mount_point_is_an_obstacle() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("root");
         fs::create_dir_all(root.join("directory")).unwrap();

@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_there_is_closed_and_what_is_made_is_private() {
+    fn existing_and_new_directories_become_private() {
         let dir = tempfile::tempdir().unwrap();
         let set = |path: &Path, mode| fs::set_permissions(path, Permissions::from_mode(mode));
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;

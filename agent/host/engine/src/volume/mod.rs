@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_removal_has_left_goes_unless_somebody_is_at_work() {
+    fn the_leftovers_of_a_killed_removal_go_unless_they_are_locked() {
         let dir = tempfile::tempdir().unwrap();
         for name in [".left", ".busy"] {
             fs::create_dir_all(dir.path().join(name).join("_data")).unwrap();

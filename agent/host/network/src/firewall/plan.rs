@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn they_go_when_nobody_needs_them() {
+    fn unneeded_rules_are_removed() {
         let check = |lines: &[&str], drops: bool, endpoints: bool, expected: &[u64]| {
             let found = edit(&rules(lines), "f", drops, needed(endpoints));
             assert_eq!(found.map_or(vec![], |edit| edit.remove), expected);

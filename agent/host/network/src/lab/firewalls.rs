@@ -119,7 +119,7 @@ fn a_host_answers_behind_a_firewall_what_it_has_to() {
 }
 
 #[test]
-fn what_others_change_is_mended() {
+fn changes_by_other_programs_are_repaired() {
     let Some(host) = Host::new() else {
         return;
     };
@@ -267,7 +267,7 @@ fn a_connection_outlives_the_last_other_published_port() {
 }
 
 #[test]
-fn who_asks_a_dead_address_is_told_soon() {
+fn a_connection_to_a_dead_address_fails_fast() {
     let Some(host) = Host::new() else {
         return;
     };

@@ -413,7 +413,7 @@ fn fifty_with_names_at_once() {
 }
 
 #[test]
-fn a_resolver_that_does_not_come_is_told() {
+fn a_resolver_that_fails_to_start_is_reported() {
     let Some(mut host) = Host::new() else {
         return;
     };

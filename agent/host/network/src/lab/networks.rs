@@ -472,7 +472,7 @@ fn a_bridge_of_ours_that_comes_and_goes_is_never_taken_for_a_range_of_the_host()
 }
 
 #[test]
-fn a_route_that_came_later_is_told() {
+fn a_later_conflicting_route_is_reported() {
     let Some(host) = Host::new() else {
         return;
     };

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn what_it_costs() {
+fn cost_of_network_operations() {
     let Some(host) = Host::new() else {
         return;
     };

@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_marked() {
+    fn an_oversized_response_is_marked_as_truncated() {
         let question = question("many.", RecordType::A);
         let mut zone = Zone::default();
         zone.names.insert(

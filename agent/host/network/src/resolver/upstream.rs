@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_asked() {
+    fn upstream_servers_are_chosen() {
         fn check(dns: &[&str], way_out: bool, expected: &[&str], from_client: bool) {
             let addresses = |texts: &[&str]| -> Vec<IpAddr> {
                 texts.iter().map(|text| text.parse().unwrap()).collect()

@@ -407,7 +407,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn who_sees_what() {
+    fn each_client_sees_the_names_of_its_networks() {
         let check = |gateway: &str, client: &str, names: &[&str], way_out: bool| {
             let own = |address| address == Ipv4Addr::new(192, 0, 2, 1);
             let zone = directory().zone(gateway.parse().unwrap(), client.parse().unwrap(), own);

@@ -41,7 +41,7 @@ async fn check(port: u16, request: &[u8], status: u16) {
 }
 
 #[tokio::test]
-async fn what_two_could_read_differently_is_refused() {
+async fn ambiguous_requests_are_refused() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
     let app = App::start("a").await;
@@ -135,7 +135,7 @@ async fn a_broken_chunk_is_no_fault_of_the_task() {
 }
 
 #[tokio::test]
-async fn what_is_too_long_is_refused() {
+async fn oversized_requests_are_refused() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
     let app = App::start("a").await;

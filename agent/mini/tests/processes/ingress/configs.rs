@@ -7,7 +7,7 @@ use crate::ingress::rig::{App, Browser, Ingress, config, connect, listener, rout
 use crate::ports::free_port;
 
 #[tokio::test]
-async fn what_cant_be_served_is_told_and_the_rest_is_served() {
+async fn invalid_routes_are_reported_and_the_others_are_served() {
     let mut ingress = Ingress::start().await;
     let a = App::start("a").await;
     let b = App::start("b").await;
@@ -164,7 +164,7 @@ async fn a_control_socket_that_was_removed_comes_back() {
 }
 
 #[tokio::test]
-async fn it_is_started_in_the_background_once() {
+async fn the_ingress_is_started_in_the_background_once() {
     let directory = tempfile::tempdir().expect("a directory");
     let socket = directory.path().join("run").join("ingress.sock");
     std::fs::create_dir(directory.path().join("run")).expect("a directory");

@@ -28,7 +28,7 @@ async fn one_app() -> (Ingress, u16, App) {
 }
 
 #[tokio::test]
-async fn a_task_is_told_who_asks_and_how() {
+async fn a_task_gets_the_address_and_protocol_of_the_client() {
     let (_ingress, port, _app) = one_app().await;
     let page = Browser::new(port)
         .ask("GET /head?x=%20y HTTP/1.1\r\nHost: Example.org:8080\r\nX-Forwarded-For: 10.9.8.7\r\nX-Forwarded-Proto: https\r\nConnection: x-hop\r\nX-Hop: 1\r\nX-Kept: 2\r\n\r\n")

@@ -55,7 +55,7 @@ async fn a_takeover_under_load_loses_nothing() {
 }
 
 #[tokio::test]
-async fn what_is_under_way_is_finished_by_the_old_one() {
+async fn the_old_process_finishes_its_requests() {
     let mut old = Ingress::start().await;
     let port = free_port();
     let app = App::start("a").await;

@@ -93,7 +93,7 @@ async fn rolling_replacement_under_load_loses_nothing() {
 }
 
 #[tokio::test]
-async fn who_drains_finishes_and_gets_nothing_new() {
+async fn a_draining_backend_finishes_its_requests_and_gets_no_new_ones() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
     let a = App::start("a").await;
@@ -120,7 +120,7 @@ async fn who_drains_finishes_and_gets_nothing_new() {
 }
 
 #[tokio::test]
-async fn what_may_be_sent_twice_is_and_nothing_else() {
+async fn only_idempotent_requests_are_retried() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
     let app = App::start("a").await;
@@ -174,7 +174,7 @@ async fn a_post_goes_elsewhere_if_it_was_not_sent() {
 }
 
 #[tokio::test]
-async fn who_is_gone_keeps_nobody_waiting() {
+async fn a_removed_backend_blocks_no_request() {
     let mut ingress = Ingress::start().await;
     let port = free_port();
     let a = App::start("a").await;

@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_task_is_told() {
+    fn request_headers() {
         fn check(given: &[(&'static str, &str)], expected: &[(&'static str, &str)]) {
             let mut told = headers(given);
             let origin = Origin {
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_proxy_knows_no_client_says() {
+    fn clients_cannot_set_proxy_headers() {
         for name in [
             "client-ip",
             "forwarded",
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_client_is_told() {
+    fn response_headers() {
         fn check(
             given: &[(&'static str, &str)],
             keep: Option<u64>,
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_an_upgrade() {
+    fn upgrades_are_recognized() {
         fn check(version: Version, lines: &[(&'static str, &str)], expected: Option<&str>) {
             let found = upgrade(version, &headers(lines));
             assert_eq!(

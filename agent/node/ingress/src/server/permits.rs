@@ -324,7 +324,7 @@ mod tests {
     use State::{InUse, LongQuiet, Quiet};
 
     #[test]
-    fn who_has_the_most_gives_a_place_up() {
+    fn the_client_with_the_most_permits_gives_one_up() {
         /// Checks which connection is evicted when `held` has all permits. `None` means the new one
         /// is refused.
         fn check(held: &[(u8, State)], comes: u8, expected: Option<usize>) {

@@ -124,7 +124,7 @@ fn fabric(surroundings: &AssignedState, own: &str) -> Fabric {
 }
 
 #[test]
-fn the_kernel_is_told_of_nodes_networks_and_services() {
+fn the_kernel_gets_nodes_networks_and_services() {
     let all = assigned_state(|_, _| {});
     let told = fabric(&all, "a");
     assert_eq!(
@@ -312,7 +312,7 @@ fn ipv6_is_where_a_task_has_it() {
 }
 
 #[test]
-fn the_proxy_is_told_of_what_is_spoken_to_in_http() {
+fn the_proxy_gets_the_http_services() {
     fn check(
         options: &[(&str, &str)],
         secrets: &[(&str, &[u8])],
@@ -422,7 +422,7 @@ fn keys_and_what_is_encrypted_are_handed_on() {
 }
 
 #[test]
-fn what_cannot_be_programmed_together_is_left_out_and_told() {
+fn conflicting_entries_are_left_out_and_reported() {
     let check =
         |change: &dyn Fn(&mut AssignedState), peers: &[u32], keys: &[u32], about: &[&str]| {
             let mut all = assigned_state(|_, _| {});

@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn streams_and_exit_code_are_told() {
+    async fn streams_and_exit_code_are_returned() {
         let (out, err, code) = outcome(
             sh("cat; echo bad >&2; exit 3"),
             None,

@@ -135,7 +135,7 @@ fn table() -> String {
 }
 
 #[test]
-fn what_is_programmed_is_in_the_kernel_until_the_node_leaves() {
+fn the_programmed_state_stays_in_the_kernel_until_the_node_leaves() {
     on_a_host(|programmer, engine, dir| {
         let names = dir.join("run/network/names.json");
         let nothing = Arc::new(DesiredNetworkState::default());

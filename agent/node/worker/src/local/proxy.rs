@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_ended_stays_out_while_it_is_named() {
+    fn an_ended_task_stays_withdrawn_while_it_is_still_listed() {
         fn check(named: &[&str], withdrawn: &[&str], served: &[&str], remembered: &[&str]) {
             let mut told = config(named);
             let withdrawn = withdrawn.iter().map(|task| (*task).to_owned()).collect();
@@ -386,7 +386,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_proxy_that_cannot_be_started_is_told_and_keeps_nobody_waiting() {
+    async fn a_proxy_that_fails_to_start_is_reported_and_blocks_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let proxy = Proxy::new(
             Vec::new(),

@@ -185,7 +185,7 @@ mod tests {
     use super::credentials;
 
     #[test]
-    fn credentials_are_read_and_never_told() {
+    fn credentials_are_read_and_never_printed() {
         fn check(given: &'static str, expected: Option<(&str, &str)>) {
             let found = credentials(&RegistryAuth { auth: given.into() });
             match (found, expected) {

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_held_port_is_nobody_elses_and_one_that_is_taken_is_told() {
+    fn a_reserved_port_is_exclusive_and_a_conflict_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let networks = Networks::open(Options {
             data_root: dir.path().to_owned(),

@@ -132,7 +132,7 @@ fn one_step_follows_another() {
 }
 
 #[test]
-fn what_the_kernel_killed_and_what_was_lost_is_told() {
+fn oom_kills_and_lost_containers_are_reported() {
     fn check(observed: &Observed, cause: Cause, expected: &str) {
         let step = step(RUN, &at(Running), observed);
         assert!(matches!(&step, Step::Become(status) if status.cause() == cause));
@@ -193,7 +193,7 @@ fn a_task_is_not_routable_before_it_is_told_to_end() {
 }
 
 #[test]
-fn who_is_taken_out_stays_routable_until_it_has_ended() {
+fn a_withdrawn_task_stays_routable_until_it_has_ended() {
     let mut status = at(Starting);
     settle(RUN, &mut status, &Observed::Running(Healthy));
     let drained = |wanted: Desired| Desired {
@@ -248,7 +248,7 @@ fn health_decides() {
 }
 
 #[test]
-fn what_a_failed_health_check_printed_is_told_and_kept() {
+fn the_output_of_a_failed_health_check_is_reported_and_kept() {
     let failed = |health, output: &str| Observed::CheckFailed {
         health,
         output: output.to_owned(),
@@ -278,7 +278,7 @@ fn what_a_failed_health_check_printed_is_told_and_kept() {
 }
 
 #[test]
-fn what_happened_while_nobody_looked_is_caught_up_with() {
+fn missed_transitions_are_caught_up() {
     let mut status = at(Assigned);
     let (states, action) = settle(RUN, &mut status, &ended(7));
     let expected = [

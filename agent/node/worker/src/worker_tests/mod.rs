@@ -362,7 +362,7 @@ async fn tasks_end_in_their_ways() {
 }
 
 #[tokio::test]
-async fn health_is_told_and_heeded() {
+async fn health_is_reported_and_acted_on() {
     let fake = FakeExecutor::default();
     fake.set_health(Health::Starting);
     let mut bench = Bench::new(fake).await;
@@ -441,7 +441,7 @@ async fn a_daemon_that_was_killed_finds_its_tasks_as_they_are() {
 }
 
 #[tokio::test]
-async fn what_happens_without_a_session_is_told_in_the_next() {
+async fn changes_without_a_session_are_reported_in_the_next_one() {
     let mut bench = Bench::new(FakeExecutor::default()).await;
     bench.connect().await;
     bench.want("a", TaskState::Running).await;

@@ -78,7 +78,7 @@ impl Bench {
 }
 
 #[tokio::test]
-async fn what_is_programmed_is_acknowledged() {
+async fn a_programmed_version_is_acknowledged() {
     let mut bench = Bench::new(FakeExecutor::default()).await;
     bench.connect().await;
     bench.tell(7, vec![peer(), service(None, false)]).await;
@@ -140,7 +140,7 @@ async fn a_change_is_looked_after_soon() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_programmed_is_tried_until_it_can_and_not_acknowledged_before() {
+async fn programming_is_retried_and_acknowledged_only_when_it_succeeds() {
     let mut bench = Bench::new(FakeExecutor::default()).await;
     bench.connect().await;
     bench.tell(1, vec![service(None, false)]).await;
@@ -170,7 +170,7 @@ async fn what_cannot_be_programmed_is_tried_until_it_can_and_not_acknowledged_be
 }
 
 #[tokio::test]
-async fn who_does_not_serve_any_more_is_withdrawn() {
+async fn a_task_that_stops_serving_is_withdrawn() {
     let mut bench = Bench::new(FakeExecutor::default()).await;
     bench.connect().await;
     for task in ["ends", "ill", "told", "stays"] {
@@ -200,7 +200,7 @@ async fn who_does_not_serve_any_more_is_withdrawn() {
 }
 
 #[tokio::test]
-async fn what_ended_while_nobody_looked_is_withdrawn() {
+async fn a_task_that_ended_unobserved_is_withdrawn() {
     let mut bench = Bench::new(FakeExecutor::default()).await;
     bench.connect().await;
     bench.want("a", TaskState::Running).await;
@@ -217,7 +217,7 @@ async fn what_ended_while_nobody_looked_is_withdrawn() {
 }
 
 #[tokio::test]
-async fn who_was_taken_out_keeps_its_connections_until_they_are_closed() {
+async fn a_withdrawn_task_keeps_its_connections_until_they_are_closed() {
     let mut bench = Bench::new(FakeExecutor::default()).await;
     bench.fake.set_flows(3);
     bench.connect().await;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn tasks_are_spread_anew_where_that_is_asked_for() {
+fn tasks_are_rebalanced_on_request() {
     check(
         |spec| spec.task.placement.rebalance,
         vec![

@@ -510,7 +510,7 @@ fn platforms_and_pulls() {
 }
 
 #[test]
-fn what_is_waited_for() {
+fn dependencies_are_converted() {
     let dependency = |condition: &str| {
         let (stack, warnings) = deploy(&format!(
             "services:\n  a: {{image: a, depends_on: {condition}}}\n  b: {{image: b, healthcheck: {{test: x}}}}\n"

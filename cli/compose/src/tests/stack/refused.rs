@@ -155,7 +155,7 @@ fn objects_that_are_not_what_a_service_means() {
 }
 
 #[test]
-fn what_no_service_uses_is_let_through() {
+fn unused_objects_are_accepted() {
     let text = "services: {web: {image: web}}
 volumes: {data: {driver: rexray}}
 networks: {lan: {driver: macvlan}}

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_sent_to_is_told_with_where() {
+    fn endpoints_are_shown_with_their_addresses() {
         let endpoint = |name: &str, state: EndpointState| Endpoint {
             task_id: format!("id of {name}"),
             name: name.to_owned(),

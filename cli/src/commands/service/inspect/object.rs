@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_there_is_is_told() {
+    fn absent_fields_are_left_out() {
         let mut service = Service {
             id: "s1".to_owned(),
             ..Service::default()

@@ -326,7 +326,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_moves_and_scales_it_is_told() {
+    fn rebalancing_and_autoscaling_are_shown() {
         let mut service = Service::default();
         service.spec.task.placement.rebalance = true;
         service.spec.autoscale = Some(Autoscale {
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_there_is_told_and_no_more() {
+    fn only_present_settings_are_shown() {
         let mut service = Service {
             id: "s1".to_owned(),
             revision: 2,

@@ -322,7 +322,7 @@ fn a_new_service_is_what_was_typed() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused() {
+fn conflicting_options_are_refused() {
     fn check(line: &str, named: &str) {
         match created(line) {
             Ok(spec) => panic!("{line} was understood: {spec:?}"),
@@ -504,7 +504,7 @@ fn an_update_changes_what_was_given_and_nothing_else() {
 }
 
 #[test]
-fn what_is_not_there_cannot_be_removed() {
+fn a_missing_entry_cannot_be_removed() {
     fn check(line: &str, named: &str) {
         match updated("img", line) {
             Ok(spec) => panic!("{line} was understood: {spec:?}"),

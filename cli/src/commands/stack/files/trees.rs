@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_service_can_write_to_is_one_volume_with_all_around_it() {
+    fn a_writable_mount_shares_one_volume_with_the_mounts_around_it() {
         assert_eq!(
             trees(&["/me/shop/html:ro", "/me/shop/html/css:ro", "/me/conf:ro"]),
             ["./html", "./html/css", "../conf"]

@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nothing_uses_is_reclaimable() {
+    fn unused_objects_are_reclaimable() {
         fn check(things: &[(u64, bool)], expected: [&str; 4]) {
             let things: Vec<Usage> = things
                 .iter()

@@ -193,7 +193,7 @@ fn nodes_have_what_their_tasks_need() {
 }
 
 #[test]
-fn what_is_not_needed_is_taken_back_after_a_while() {
+fn unused_slices_are_reclaimed_after_a_while() {
     let mut world = World::new("10.0.0.0/24", 2);
     world.tasks("web", "n1", 1, TaskState::Running);
     world.tasks("web", "n2", 1, TaskState::Running);
@@ -295,7 +295,7 @@ fn every_node_has_a_part_of_a_network_that_others_may_join() {
 }
 
 #[test]
-fn who_cannot_encrypt_has_no_part_of_an_encrypted_network_that_others_may_join() {
+fn a_node_without_encryption_gets_no_slice_of_an_attachable_encrypted_network() {
     let mut world = World::new("10.0.0.0/26", 2);
     let mut able = Node::clone(world.state.nodes().get("n2").expect("a node"));
     able.description.tunnel_key = vec![1; 32];

@@ -120,7 +120,7 @@ fn check(change: impl FnOnce(&mut ServiceSpec)) -> Result<Vec<String>, String> {
 type Change1 = fn(&mut ServiceSpec);
 
 #[test]
-fn what_can_be_meant_passes_without_a_word() {
+fn valid_services_pass_without_a_warning() {
     let table: &[(&str, Change1)] = &[
         ("as it is", |_| {}),
         ("names", |spec| spec.name = "a.b_c-9".to_owned()),
@@ -241,7 +241,7 @@ fn depend(spec: &mut ServiceSpec, on: &[&str]) {
 }
 
 #[test]
-fn what_will_not_do_what_one_expects_passes_with_a_warning() {
+fn surprising_settings_pass_with_a_warning() {
     let table: &[(Change1, &[&str])] = &[
         (|spec| spec.endpoint.ports = vec![port(8080, 80)], &[]),
         (|spec| spec.endpoint.ports = vec![port(81, 80)], &[]),

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn what_cannot_be_meant_is_refused_with_what_to_do() {
+fn invalid_services_are_refused_with_advice() {
     let table: &[(Change1, &str)] = &[
         (|spec| spec.name.clear(), "a service needs a name"),
         (

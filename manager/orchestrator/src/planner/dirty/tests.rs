@@ -114,7 +114,7 @@ fn service(id: &str) -> Service {
 }
 
 #[test]
-fn what_nodes_tell_counts_from_the_start_of_a_task_on() {
+fn status_reports_count_from_the_start_of_a_task() {
     let mut world = World::new();
     let table = [
         (TaskState::Accepted, ""),
@@ -204,7 +204,7 @@ fn a_network_concerns_who_is_attached_to_it() {
 }
 
 #[test]
-fn what_is_created_by_plans_makes_nothing_dirty() {
+fn objects_that_plans_create_mark_nothing_dirty() {
     let mut world = World::new();
     let task = Task {
         id: "new".to_owned(),
@@ -220,7 +220,7 @@ fn what_is_created_by_plans_makes_nothing_dirty() {
 }
 
 #[test]
-fn who_has_parts_of_a_network_follows_its_tasks() {
+fn the_slices_of_a_network_follow_its_tasks() {
     let mut world = World::new();
     let mut inner = Network {
         id: "i".to_owned(),

@@ -184,7 +184,7 @@ fn tasks_go_where_their_service_and_then_all_have_the_fewest() {
 }
 
 #[test]
-fn who_finds_no_node_is_told_how_many_failed_what() {
+fn an_unschedulable_task_lists_how_many_nodes_failed_each_filter() {
     let mut down = node("e", &[("disk", "ssd")]);
     down.status.state = NodeState::Down.into();
     let mut paused = node("f", &[("disk", "ssd")]);

@@ -89,7 +89,7 @@ fn waiting_tasks_are_placed_when_something_is_freed() {
 }
 
 #[test]
-fn a_reason_that_changes_soon_is_told_later() {
+fn a_quickly_changing_reason_is_recorded_later() {
     let mut state = view(
         vec![node("a", &[])],
         vec![revision("s", reserve(5000))],
@@ -183,7 +183,7 @@ proptest! {
     /// Whatever happens, what is kept by events is what a new leader finds; nothing is set aside
     /// twice, no port given twice.
     #[test]
-    fn a_scheduler_that_was_carried_on_is_one_that_is_built_anew(steps in events()) {
+    fn an_incrementally_updated_scheduler_equals_a_fresh_one(steps in events()) {
         let nodes = (0..4).map(|id| node(&format!("n{id}"), &[])).collect();
         let wanted = |service: &str, port| revision(service, |revision: &mut Revision| {
             reserve(900)(revision);

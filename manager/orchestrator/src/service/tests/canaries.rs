@@ -141,7 +141,7 @@ fn a_canary_that_fails_counts_among_canaries_and_for_as_long_as_it_is_one() {
 }
 
 #[test]
-fn what_changes_meanwhile_keeps_the_canaries_few() {
+fn changes_during_a_canary_phase_add_no_canaries() {
     let (mut world, id) = running(4, 1, 0);
     world.up(with_canary("v2", 4, 1, 0));
     world.pass(Duration::from_mins(1));

@@ -179,7 +179,7 @@ fn a_slot_is_under_way_until_its_old_task_has_been_told_to_end() {
 }
 
 #[test]
-fn what_is_scaled_away_is_drained_and_may_come_back() {
+fn a_surplus_task_is_drained_and_may_come_back() {
     let (mut world, id) = running(5, UpdateOrder::Auto);
     let before = world.tasks(&id);
     world.deafen("n3");
@@ -228,7 +228,7 @@ fn what_is_scaled_away_is_drained_and_may_come_back() {
 }
 
 #[test]
-fn what_a_drained_node_has_serves_until_it_is_replaced_everywhere() {
+fn the_tasks_of_a_drained_node_serve_until_they_are_replaced_everywhere() {
     let (mut world, id) = running(3, UpdateOrder::Auto);
     let old = world.tasks(&id)[0].clone();
     world.deafen("n3");
@@ -259,7 +259,7 @@ fn what_a_drained_node_has_serves_until_it_is_replaced_everywhere() {
 }
 
 #[test]
-fn what_a_leaving_node_has_ends_when_every_node_knows_and_is_replaced_when_it_has_ended() {
+fn the_tasks_of_a_leaving_node_are_withdrawn_then_ended_then_replaced() {
     let (mut world, id) = running(3, UpdateOrder::Auto);
     let old = world.tasks(&id)[0].clone();
     world.deafen("n3");
@@ -289,7 +289,7 @@ fn what_a_leaving_node_has_ends_when_every_node_knows_and_is_replaced_when_it_ha
 }
 
 #[test]
-fn what_nobody_sends_to_is_not_waited_for() {
+fn a_task_without_clients_is_not_drained() {
     let check = |what: &str, spec: ServiceSpec, act: fn(&mut World, &str), left: usize| {
         let mut world = World::new(3);
         let id = world.up(spec);
@@ -344,7 +344,7 @@ fn what_nobody_sends_to_is_not_waited_for() {
 }
 
 #[test]
-fn what_is_lost_is_drained_when_its_node_is_back() {
+fn a_lost_task_is_drained_when_its_node_is_back() {
     let (mut world, id) = running(3, UpdateOrder::Auto);
     let lost = world.tasks(&id)[0].clone();
     world.seen(&lost.node_id, NodeState::Down);

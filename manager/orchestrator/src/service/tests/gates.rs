@@ -62,7 +62,7 @@ fn tasks_are_prepared_and_start_when_it_opens() {
 }
 
 #[test]
-fn who_asked_for_it_waits_always() {
+fn a_dependent_always_waits_if_configured() {
     let mut world = World::new(2);
     let on = world.up(db("v1"));
     let mut spec = behind("v1", false);
@@ -119,7 +119,7 @@ fn an_update_starts_no_slot_before_its_gate_opens() {
 }
 
 #[test]
-fn what_never_started_makes_room_at_once() {
+fn a_task_that_never_started_makes_room_at_once() {
     let mut world = World::new(2);
     world.up(db(SICK));
     let id = world.up(behind(BAD, false));
@@ -134,7 +134,7 @@ fn what_never_started_makes_room_at_once() {
 }
 
 #[test]
-fn what_waits_to_take_over_gives_up_when_the_old_task_can_stay() {
+fn a_waiting_successor_gives_up_when_the_old_task_can_stay() {
     let mut world = World::new(2);
     let on = world.up(db("v1"));
     let mut spec = behind("v1", false);
@@ -196,7 +196,7 @@ fn a_gate_that_gives_up_takes_the_failure_action() {
 }
 
 #[test]
-fn a_first_deployment_waits_anew_when_it_is_asked_for_again() {
+fn a_repeated_first_deployment_restarts_its_wait() {
     let mut world = World::new(2);
     world.up(db(SICK));
     let id = world.up(behind("v1", false));
@@ -220,7 +220,7 @@ fn a_first_deployment_waits_anew_when_it_is_asked_for_again() {
 }
 
 #[test]
-fn who_asked_for_it_restarts_with_its_dependency() {
+fn a_dependent_restarts_with_its_dependency_if_configured() {
     for restart in [true, false] {
         let mut world = World::new(2);
         let on = world.up(db("v1"));

@@ -256,7 +256,7 @@ fn a_failed_run_does_not_hold_up_the_next() {
 }
 
 #[test]
-fn what_was_missed_is_run_once() {
+fn missed_runs_are_made_up_for_once() {
     let mut world = World::new(1);
     let id = world.up(hourly(job(DONE, 1, 0)));
     world.run();

@@ -56,7 +56,7 @@ fn a_drained_node_is_not_left_for_nowhere() {
 }
 
 #[test]
-fn what_cannot_be_twice_stays_until_there_is_a_node_for_it() {
+fn an_exclusive_task_stays_until_there_is_a_node_for_it() {
     let mut world = World::new(1);
     let mut spec = web("v1", 1);
     spec.task.placement.stateless = true;
@@ -111,7 +111,7 @@ fn a_node_that_is_full_takes_nothing_from_a_drained_one() {
 }
 
 #[test]
-fn what_cannot_be_twice_ends_before_it_moves() {
+fn an_exclusive_task_ends_before_it_moves() {
     let mut world = World::new(2);
     let mut spec = web("v1", 1);
     spec.endpoint.ports.push(PortSpec {
@@ -233,7 +233,7 @@ fn a_node_that_was_down_for_five_minutes_is_not_waited_for() {
 }
 
 #[test]
-fn what_a_node_ended_before_it_left_is_not_waited_for() {
+fn tasks_that_a_node_ended_before_it_left_are_not_waited_for() {
     let mut world = World::new(2);
     let id = world.up(web("v1", 2));
     world.run();

@@ -161,7 +161,7 @@ fn crash_loops_slow_down_and_stop_where_attempts_are_limited() {
 }
 
 #[test]
-fn what_is_not_restarted_keeps_its_slot() {
+fn a_task_that_is_not_restarted_keeps_its_slot() {
     let table = [
         (RestartCondition::None, BAD, "1 failed/running"),
         (RestartCondition::None, DONE, "1 complete/running"),
@@ -205,7 +205,7 @@ fn a_slot_waits_for_the_end_of_its_last_task() {
 }
 
 #[test]
-fn what_is_not_allocated_is_not_started() {
+fn an_unallocated_service_is_not_started() {
     let mut world = World::new(1);
     let mut spec = web("v1", 1);
     spec.task.networks.push(model::NetworkAttachment {

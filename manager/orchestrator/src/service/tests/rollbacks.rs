@@ -197,7 +197,7 @@ fn people_return_in_the_middle_of_an_update() {
 }
 
 #[test]
-fn a_revision_that_was_forgotten_is_made_anew() {
+fn a_forgotten_revision_is_created_again() {
     let (mut world, id) = running(1);
     world.up(spec("v2", 1));
     world.pass(Duration::from_secs(30));

@@ -50,7 +50,7 @@ fn a_new_service() {
 }
 
 #[test]
-fn what_replaces_tasks_and_what_does_not() {
+fn only_some_changes_replace_tasks() {
     let port = |mode: PublishMode| PortSpec {
         target: 80,
         published: 8080,
@@ -197,7 +197,7 @@ fn what_replaces_tasks_and_what_does_not() {
 }
 
 #[test]
-fn what_the_managers_know_better_is_kept() {
+fn values_that_the_managers_have_set_are_kept() {
     let mut spec = web("v1", 3);
     spec.task.container.registry_auth = Some(RegistryAuth { auth: "x".into() });
     spec.task.force = 2;

@@ -283,7 +283,7 @@ fn beside_the_old_one_a_failure_costs_nothing() {
 }
 
 #[test]
-fn what_fails_after_it_was_watched_is_no_failure_of_the_update() {
+fn a_failure_after_the_monitor_period_does_not_fail_the_update() {
     let config = UpdateConfig {
         delay_ms: 60_000,
         ..config(1, UpdateOrder::Auto)

@@ -111,7 +111,7 @@ fn revision() -> Change {
 }
 
 #[test]
-fn a_node_is_told_everything_first_and_then_what_changes() {
+fn a_node_gets_all_assignments_first_and_then_the_changes() {
     let mut world = World::default();
     world.change(vec![secret("s1"), secret("s2"), revision()]);
     assert_eq!(
@@ -149,7 +149,7 @@ fn a_node_is_told_everything_first_and_then_what_changes() {
 }
 
 #[test]
-fn a_task_that_was_given_up_is_told_of_again() {
+fn an_abandoned_task_is_sent_again() {
     let mut world = World::default();
     world.change(vec![revision(), task("t", "n", TaskState::Assigned)]);
     world.told();
@@ -205,7 +205,7 @@ fn network(slices: &[&str]) -> Network {
 }
 
 #[test]
-fn a_node_that_nobody_has_approved_is_told_nothing() {
+fn an_unapproved_node_gets_no_assignments() {
     let mut world = World::default();
     let mut waiting = Node {
         id: "n".to_owned(),
@@ -233,7 +233,7 @@ fn a_node_that_nobody_has_approved_is_told_nothing() {
 }
 
 #[test]
-fn a_node_on_a_network_is_told_who_else_is_there() {
+fn a_node_gets_its_peers_on_a_network() {
     let mut world = World::default();
     let mut web = Service {
         id: "web".to_owned(),

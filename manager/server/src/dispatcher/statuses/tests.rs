@@ -200,7 +200,7 @@ fn claimed_tasks_are_left_to_the_leader() {
 }
 
 #[tokio::test]
-async fn who_reports_is_told_only_of_what_is_written() {
+async fn a_report_is_acknowledged_only_once_it_is_written() {
     let statuses = std::sync::Arc::new(StatusReports::default());
     let report = |tasks: &[&str]| {
         let running = |task: &&str| ((*task).to_owned(), status(TaskState::Running));

@@ -200,7 +200,7 @@ fn every_node_knows_what_is_published() {
 }
 
 #[test]
-fn only_those_whom_it_concerns_are_told() {
+fn only_affected_nodes_get_a_change() {
     let mut world = World::new();
     assert_eq!(world.update(task("w1", "web", "n1")), "", "it is as it was");
     let mut draining = task("w1", "web", "n1");
@@ -235,7 +235,7 @@ fn only_those_whom_it_concerns_are_told() {
 }
 
 #[test]
-fn a_node_that_joined_again_is_told_of_in_place_of_what_it_was() {
+fn a_rejoined_node_replaces_its_former_self() {
     let mut world = World::new();
     let mut down = node(1);
     down.status.state = NodeState::Down.into();
@@ -285,7 +285,7 @@ fn a_network_that_comes_later_is_taken_in() {
 }
 
 #[test]
-fn who_cannot_encrypt_is_told_of_no_encrypted_network() {
+fn a_node_without_encryption_gets_no_encrypted_network() {
     let mut world = World::new();
     let mut secret = network("front", &["n1", "n2"]);
     secret.spec.encrypted = true;

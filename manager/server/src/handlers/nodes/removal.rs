@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_again_goes_on_with_a_removal_that_the_node_tells_of() {
+    fn a_repeated_request_continues_the_removal_of_a_node() {
         let mut state = view(NodeState::Ready, TaskState::Running);
         let request = RemoveNodeRequest {
             force: true,

@@ -28,7 +28,7 @@ fn spread(world: &World, service: &str) -> BTreeMap<String, usize> {
 }
 
 #[test]
-fn tasks_are_spread_anew_when_a_node_joins() {
+fn tasks_are_rebalanced_when_a_node_joins() {
     let mut world = world_of(&["n1", "n2"], 1);
     world
         .create(rebalanced(replicated("web", "web:1", 9)))

@@ -168,7 +168,7 @@ proptest! {
 
     #[testkit::settings(tier = ci)]
     #[test]
-    fn what_is_reached_by_its_name_alone_serves_without_a_gap(
+    fn a_service_that_is_reached_only_by_name_has_no_gap(
         events in events(),
         seed in any::<u64>(),
         program_ms in 1..3000_u64,

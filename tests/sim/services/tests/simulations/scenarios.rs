@@ -48,7 +48,7 @@ const FOUND: &[&str] = &[
 
 #[testkit::settings(tier = ci)]
 #[test]
-fn what_was_found_stays_fixed() {
+fn known_regressions_stay_fixed() {
     for text in FOUND {
         let found = findings(Simulation::default, &text.parse().unwrap());
         assert!(found.is_empty(), "{text}: {:?}", found[0].violation);

@@ -252,7 +252,7 @@ fn a_failed_creation_leaves_nothing() {
 }
 
 #[test]
-fn what_a_death_leaves_is_healed() {
+fn the_leftovers_of_a_crash_are_healed() {
     let Some(Fixture { engine, dir }) = fixture() else {
         return;
     };
@@ -403,7 +403,7 @@ fn one_name_has_one_winner() {
 }
 
 #[test]
-fn a_missing_runtime_is_told_and_undone() {
+fn a_missing_runtime_is_reported_and_the_start_undone() {
     let Some(Fixture { engine, dir }) = fixture() else {
         return;
     };

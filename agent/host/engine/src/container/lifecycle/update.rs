@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_for_changes() {
+    fn only_the_requested_limits_change() {
         let given = |memory: Option<&str>, cpus: Option<&str>, quota: Option<i64>| Resources {
             memory: memory.map(|text| text.parse().unwrap()),
             cpus: cpus.map(|text| text.parse().unwrap()),
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_is_told_of_what_changes() {
+    fn the_kernel_gets_the_changed_limits() {
         type Told = (Option<i64>, Option<i64>, Option<i64>, Option<i64>);
         let check = |change: fn(&mut Resources), expected: Told| {
             let mut spec = RunSpec::new("i");

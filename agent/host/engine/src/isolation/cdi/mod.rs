@@ -368,7 +368,7 @@ devices:
     }
 
     #[test]
-    fn what_no_file_describes_is_refused() {
+    fn a_device_without_a_specification_is_refused() {
         let directory = tempfile::tempdir().unwrap();
         let check = |name: &str, expected: &[&str]| {
             let error = found(&[name], of(directory.path()))

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_refused() {
+    fn unsupported_yaml_is_refused() {
         for text in ["", "a: [1", "a: &x 1\nb: *x\n", "? [a]\n: b\n"] {
             assert!(read(text).is_err(), "{text}");
         }

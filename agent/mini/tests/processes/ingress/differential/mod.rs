@@ -49,7 +49,7 @@ struct Proxy {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Caddy and nginx: make differential PROXIES=1"]
-async fn what_works_behind_caddy_and_nginx_works_behind_us() {
+async fn requests_that_work_behind_caddy_and_nginx_work_behind_the_ingress() {
     let seeds = std::env::var("MINI_PROXY_CASES").unwrap_or("0..2000".to_owned());
     let (first, end) = seeds.split_once("..").expect("FIRST..END");
     let seeds: Vec<u64> = (first.parse().expect("a seed")..end.parse().expect("a seed")).collect();

@@ -6,7 +6,7 @@ use testkit::wait;
 use super::*;
 
 #[test]
-fn what_drains_keeps_what_it_has() {
+fn a_draining_backend_keeps_its_connections() {
     let Some(mut cluster) = Cluster::new() else {
         return;
     };
@@ -285,7 +285,7 @@ fn a_death_refuses_nobody() {
 }
 
 #[test]
-fn who_is_connected_to_a_host_that_was_taken_for_dead_stays() {
+fn connections_to_a_host_that_seemed_dead_stay_open() {
     let Some(mut cluster) = Cluster::new() else {
         return;
     };
@@ -423,7 +423,7 @@ fn a_port_that_is_used_again_is_not_taken_for_what_it_was() {
 }
 
 #[test]
-fn what_is_flushed_is_repaired() {
+fn a_flushed_table_is_repaired() {
     let Some(mut cluster) = Cluster::new() else {
         return;
     };

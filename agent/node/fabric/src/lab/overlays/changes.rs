@@ -164,7 +164,7 @@ fn peers_and_slices_come_and_go() {
 }
 
 #[test]
-fn who_may_join_and_what_is_refused() {
+fn joining_is_allowed_or_refused() {
     let Some(mut hosts) = Hosts::new(2) else {
         return;
     };
@@ -331,7 +331,7 @@ fn who_may_join_and_what_is_refused() {
 }
 
 #[test]
-fn what_programming_costs() {
+fn cost_of_programming() {
     let Some(mut hosts) = Hosts::new(1) else {
         return;
     };

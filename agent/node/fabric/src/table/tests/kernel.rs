@@ -100,7 +100,7 @@ fn read_by_the_kernel(whole: &Table) {
 }
 
 #[test]
-fn what_somebody_else_does_is_seen() {
+fn changes_by_other_programs_are_noticed() {
     lab::in_own_netns(|| {
         let whole = table_of(&three_hosts());
         let mut nft = Nft::open().unwrap();
@@ -139,7 +139,7 @@ fn what_somebody_else_does_is_seen() {
 
 /// Measures the table of a large cluster. The times are not asserted: `--nocapture` prints them.
 #[test]
-fn what_a_large_cluster_costs() {
+fn cost_of_a_large_cluster() {
     lab::in_own_netns(|| {
         let fabric = large(500, 10);
         let started = Instant::now();

@@ -207,7 +207,7 @@ fn the_table_of_three_hosts() {
 }
 
 #[test]
-fn what_is_encrypted_takes_no_other_way() {
+fn encrypted_traffic_takes_no_other_path() {
     let text = table_of(&encrypted()).to_string();
     let check = |name: &str, expected: &str| {
         let expected: String = expected
@@ -282,7 +282,7 @@ fn what_is_encrypted_takes_no_other_way() {
 }
 
 #[test]
-fn who_is_given_new_connections() {
+fn backends_that_get_new_connections() {
     fn check(backends: &[(u32, bool)], prefer_local: bool, expected: &[&str]) {
         check_with(backends, &[], prefer_local, expected);
     }
