@@ -52,6 +52,9 @@ pub struct RealDisk {
 
 impl RealDisk {
     /// Opens the directory, or creates it, and locks it.
+    ///
+    /// # Errors
+    /// [`WalError::InUse`] if another process has locked it.
     pub fn open(directory: &Path) -> Result<Self, WalError> {
         let name = directory.display().to_string();
         make(directory).map_err(WalError::io("create the directory", &name))?;

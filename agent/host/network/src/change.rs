@@ -22,6 +22,9 @@ impl Networks {
 
     /// Renames a network that was created on this host. Its ID, its bridge and its endpoints stay.
     /// If this is interrupted, the same call completes it, and so does the opposite one.
+    ///
+    /// # Errors
+    /// [`Error::NameTaken`] if another network has the new name.
     pub fn rename_network(&self, old: &str, new: &str) -> Result<()> {
         names::check_network_name(new)?;
         let _lock = self.state.lock()?;

@@ -15,6 +15,10 @@ use crate::{direct, ipam, names, owner};
 
 impl Networks {
     /// Makes a network. Only its definition is written: the bridge comes with the first endpoint.
+    ///
+    /// # Errors
+    /// [`Error::NameTaken`] if the name is in use, and [`Error::NoSubnetLeft`] if no subnet is
+    /// free.
     pub fn create(&self, spec: &NetworkSpec) -> Result<Network> {
         names::check_network_name(&spec.name)?;
         let settings = self.read_options(spec)?;

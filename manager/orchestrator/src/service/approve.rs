@@ -21,7 +21,8 @@ spec::into_message!(ApproveError);
 
 /// Lets the other tasks of a service follow its canaries.
 ///
-/// Errors: the service is being removed, or has no canaries that wait to be approved.
+/// # Errors
+/// The service is being removed, or has no canaries that wait to be approved.
 pub fn approve(service: &Service) -> Result<Vec<Change>, ApproveError> {
     let name = &service.spec.name;
     if service.removing {

@@ -32,7 +32,8 @@ spec::into_message!(RollbackError);
 /// Rolls a service back to the specification before its last update. During an update, that is the
 /// one before this update.
 ///
-/// Errors: there is no previous specification, or the service is being removed.
+/// # Errors
+/// There is no previous specification, or the service is being removed.
 pub fn roll_back(
     view: &View,
     service: &Service,
@@ -78,7 +79,8 @@ pub fn roll_back(
 
 /// Cancels an update, and rolls back to the specification before it.
 ///
-/// Errors: no update is in progress or paused, or the service is being removed.
+/// # Errors
+/// No update is in progress or paused, or the service is being removed.
 pub fn cancel(
     view: &View,
     service: &Service,

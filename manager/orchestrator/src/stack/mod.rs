@@ -59,6 +59,10 @@ pub fn deploy(
 
 /// The changes that make a stack of the project with its name. That project is no obstacle, and the
 /// stack gets its data. The engine of its node keeps both from writing at the same time.
+///
+/// # Errors
+/// [`StackError::Exists`] if the stack exists, and [`StackError::NoNode`] if the project's node is
+/// unknown. Otherwise as [`deploy()`].
 pub fn adopt(
     view: &View,
     spec: &StackSpec,

@@ -49,6 +49,10 @@ impl Containers<'_> {
     }
 
     /// The container of this name, id, or beginning of an id.
+    ///
+    /// # Errors
+    /// [`NotFound`](crate::ErrorKind::NotFound) if there is none, and
+    /// [`Invalid`](crate::ErrorKind::Invalid) if several IDs begin this way.
     pub fn get(&self, name: &str) -> Result<Container> {
         let record = records::find(&self.base.layout, name)?;
         // The arguments of a build step and of its processes may have secrets.
@@ -154,6 +158,9 @@ impl Containers<'_> {
     }
 
     /// Freezes a container.
+    ///
+    /// # Errors
+    /// [`Conflict`](crate::ErrorKind::Conflict) if it doesn't run, or is paused already.
     pub fn pause(&self, name: &str) -> Result<()> {
         let record = self.running(name, "pause")?;
         match running::status(&self.base.runtime, &record.id).map(|status| status.status) {
@@ -167,6 +174,9 @@ impl Containers<'_> {
     }
 
     /// Thaws a container.
+    ///
+    /// # Errors
+    /// [`Conflict`](crate::ErrorKind::Conflict) if it is not paused.
     pub fn unpause(&self, name: &str) -> Result<()> {
         let record = self.running(name, "unpause")?;
         match running::status(&self.base.runtime, &record.id).map(|status| status.status) {

@@ -80,6 +80,11 @@ impl Images<'_> {
 
     /// Removes a reference, and the image with its last reference. An id removes the image if it
     /// has one reference; `force` removes all of them, and a reference whose image is in use.
+    ///
+    /// # Errors
+    /// [`NotFound`](crate::ErrorKind::NotFound) if there is no such image, and
+    /// [`Conflict`](crate::ErrorKind::Conflict) if an ID has several names, or a container needs
+    /// the image.
     pub fn remove(&self, name: &str, force: bool) -> Result<Vec<Removed>> {
         let store = self.base.store()?;
         if let Ok(reference) = name.parse::<Reference>()
@@ -155,6 +160,9 @@ impl Images<'_> {
     }
 
     /// The image of this reference, id, or beginning of an id.
+    ///
+    /// # Errors
+    /// [`NotFound`](crate::ErrorKind::NotFound) if this host doesn't have it.
     pub fn get(&self, name: &str) -> Result<Image> {
         self.find(name)?
             .ok_or_else(|| Error::NoImage(name.to_owned()))

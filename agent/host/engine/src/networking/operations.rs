@@ -47,6 +47,9 @@ impl<'a> Networks<'a> {
     }
 
     /// The network with this ID, this name, or this beginning of an ID, in that order.
+    ///
+    /// # Errors
+    /// [`NotFound`](crate::ErrorKind::NotFound) if there is none.
     pub fn get(&self, name: &str) -> Result<Network> {
         Ok(self.base.networks.get(name)?)
     }

@@ -69,6 +69,10 @@ impl Volumes<'_> {
     }
 
     /// The volume of this name.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if there is none, and [`Error::DamagedVolume`] if its record can't be
+    /// read. Its data may be intact then.
     pub fn get(&self, name: &str) -> Result<Volume> {
         volume::get(&self.base.layout.volumes(), name)?.ok_or_else(|| Error::NotFound {
             what: "volume",
@@ -123,6 +127,10 @@ impl Volumes<'_> {
 
     /// Removes a volume that no container uses. With `force` it need not exist, its record may be
     /// damaged, and a service of the cluster may need it.
+    ///
+    /// # Errors
+    /// [`NotFound`](crate::ErrorKind::NotFound) if there is none, and
+    /// [`Conflict`](crate::ErrorKind::Conflict) if a container or a service uses it.
     pub fn remove(&self, name: &str, force: bool) -> Result<()> {
         self.sweep();
         match self.get(name) {
