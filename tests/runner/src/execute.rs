@@ -135,10 +135,24 @@ async fn run_all(tests: &[&Test]) -> Result<Report> {
 }
 
 /// Decides whether a test fits beside the running ones. A light test takes one slot.
+///
+/// Isolated tests leave the processors idle for much of their time. So one test without isolation,
+/// such as a simulation, may run beside them without a slot.
 fn may_start(test: Settings, running: &[Settings], slots: usize) -> bool {
+    let mut all = [running, &[test]].concat();
+    let has_idle_time = all.iter().any(|other| other.isolation != Isolation::None)
+        && all.iter().all(|other| other.load < Load::Heavy);
+    if has_idle_time
+        && let Some(filler) = all
+            .iter()
+            .position(|other| other.isolation == Isolation::None)
+    {
+        all.remove(filler);
+    }
+
     let mut taken = 0;
     let mut isolated = 0;
-    for settings in running.iter().chain([&test]) {
+    for settings in all {
         taken += match settings.load {
             Load::Light => 1,
             Load::Medium => 2,
@@ -321,5 +335,23 @@ mod tests {
         }
         assert!(may_start(light, &[heavy], 4));
         assert!(!may_start(light, &[heavy, light], 4));
+    }
+
+    #[test]
+    fn one_simulation_uses_the_idle_time_of_isolated_tests() {
+        let simulation = Settings::default();
+        let isolated = Settings {
+            isolation: Isolation::Processes,
+            ..simulation
+        };
+        let exclusive = Settings {
+            load: Load::Exclusive,
+            ..isolated
+        };
+
+        assert!(may_start(simulation, &[isolated; 2], 2));
+        assert!(!may_start(simulation, &[isolated, isolated, simulation], 2));
+        assert!(!may_start(simulation, &[simulation; 2], 2));
+        assert!(!may_start(simulation, &[exclusive], 2));
     }
 }
