@@ -142,6 +142,12 @@ lint: build-packages
 	tests/setup/linter actionlint .github/workflows/*.yml examples/*/.github/workflows/*.yml
 	tests/setup/linter cargo-deny --locked check licenses bans sources
 	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
+	$(CARGO) doc --workspace --lib --no-deps --document-private-items --quiet
+
+# The examples in the documentation of the libraries.
+.PHONY: test-examples
+test-examples: build-packages
+	$(CARGO) test --workspace --doc --quiet
 
 audit: build-packages
 	tests/setup/linter cargo-deny --locked check advisories
