@@ -17,6 +17,9 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
+use crate::simulation;
+use crate::stream::HostStream;
+
 /// The timeout for a TCP connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for a TLS handshake. A manager may have thousands of them to do, and a retry would
@@ -102,18 +105,29 @@ async fn connect_tls(
     address: &str,
     connector: &TlsConnector,
     server: ServerName<'static>,
-) -> io::Result<TlsStream<TcpStream>> {
+) -> io::Result<TlsStream<HostStream>> {
     let timed_out = |_| {
         io::Error::new(
             io::ErrorKind::TimedOut,
             format!("{address} does not answer"),
         )
     };
-    let connecting = tokio::time::timeout(CONNECT_TIMEOUT, connect_tcp(address));
+    let connecting = tokio::time::timeout(CONNECT_TIMEOUT, plain(address));
     let stream = connecting.await.map_err(timed_out)??;
-    tune(&stream)?;
     let shaking = tokio::time::timeout(HANDSHAKE_TIMEOUT, connector.connect(server, stream));
     shaking.await.map_err(timed_out)?
+}
+
+/// Opens a connection to `host:port`, without TLS and without a timeout.
+pub async fn plain(address: &str) -> io::Result<HostStream> {
+    if let Some(host) = simulation::host() {
+        let address = address.parse().map_err(io::Error::other)?;
+        return host.connect(address).await.map(HostStream::Simulated);
+    }
+
+    let stream = connect_tcp(address).await?;
+    tune(&stream)?;
+    Ok(HostStream::Tcp(stream))
 }
 
 /// Connects to the first address of a host that accepts.

@@ -11,9 +11,13 @@ pub mod paths;
 pub mod problems;
 pub mod refusal;
 pub mod retry;
+pub mod simulation;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod timings;
+
+pub use stream::HostStream;
 
 /// Messages and services, generated from `proto/`.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]

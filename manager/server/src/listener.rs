@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use api::{HostStream, simulation};
 use identity::{Role, peer};
 use orchestrator::keys;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -36,7 +37,12 @@ const MAX_HANDSHAKE_BYTES: usize = 8 << 10;
 const BACKLOG: u32 = 16_384;
 
 /// A port that is bound, but not served yet.
-pub struct Listening(TcpListener);
+pub struct Listening(Port);
+
+enum Port {
+    Tcp(TcpListener),
+    Simulated(simulation::Listener, SocketAddr),
+}
 
 impl Listening {
     /// Binds a port.
@@ -47,37 +53,33 @@ impl Listening {
     /// # Panics
     /// Outside of a tokio runtime.
     pub fn on(address: SocketAddr) -> io::Result<Self> {
+        if let Some(host) = simulation::host() {
+            let listener = host.listen(address.port())?;
+            return Ok(Listening(Port::Simulated(listener, address)));
+        }
+
         let socket = match address {
             SocketAddr::V4(_) => TcpSocket::new_v4()?,
             SocketAddr::V6(_) => TcpSocket::new_v6()?,
         };
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
-        socket.listen(BACKLOG).map(Listening)
+        socket.listen(BACKLOG).map(Port::Tcp).map(Listening)
     }
 
     /// The address that was taken.
     pub fn address(&self) -> io::Result<SocketAddr> {
-        self.0.local_addr()
+        match &self.0 {
+            Port::Tcp(listener) => listener.local_addr(),
+            Port::Simulated(_, address) => Ok(*address),
+        }
     }
 
     /// Waits for a connection, and for room among those whose peer is unknown.
-    async fn accept(&self, unknown: &UnauthenticatedConnections) -> (Socket, SocketAddr) {
+    async fn accept(&mut self, unknown: &UnauthenticatedConnections) -> (Socket, SocketAddr) {
         loop {
-            let accepted = self.0.accept().await.and_then(|(stream, address)| {
-                let same = stream.as_fd().try_clone_to_owned()?;
-                Ok((stream, same, address))
-            });
-            match accepted {
-                Ok((stream, same, address)) => {
-                    let permit = Some(unknown.admit(address.ip(), same).await);
-                    let socket = Socket {
-                        stream,
-                        permit,
-                        received: 0,
-                    };
-                    return (socket, address);
-                }
+            match self.try_accept(unknown).await {
+                Ok(accepted) => return accepted,
                 Err(error) => {
                     // Probably out of file descriptors, which other connections may free.
                     tracing::warn!(%error, "accept a connection");
@@ -87,9 +89,34 @@ impl Listening {
         }
     }
 
+    async fn try_accept(
+        &mut self,
+        unknown: &UnauthenticatedConnections,
+    ) -> io::Result<(Socket, SocketAddr)> {
+        let (stream, permit, address) = match &mut self.0 {
+            Port::Tcp(listener) => {
+                let (stream, address) = listener.accept().await?;
+                let same = stream.as_fd().try_clone_to_owned()?;
+                let permit = unknown.admit(address.ip(), same).await;
+                (HostStream::Tcp(stream), Some(permit), address)
+            }
+            Port::Simulated(listener, _) => {
+                let (stream, address) = listener.recv().await.ok_or(io::ErrorKind::NotConnected)?;
+                (HostStream::Simulated(stream), None, address)
+            }
+        };
+
+        let socket = Socket {
+            stream,
+            permit,
+            received: 0,
+        };
+        Ok((socket, address))
+    }
+
     /// Returns the connections of nodes after their handshake, and closes all others. Ends when the
     /// receiver is dropped.
-    pub(crate) fn connections_of_nodes(self, tls: Tls) -> mpsc::Receiver<io::Result<Incoming>> {
+    pub(crate) fn connections_of_nodes(mut self, tls: Tls) -> mpsc::Receiver<io::Result<Incoming>> {
         let (queue, connections) = mpsc::channel(64);
         tokio::spawn(async move {
             let unknown = UnauthenticatedConnections::default();
@@ -115,7 +142,7 @@ impl Listening {
     }
 
     /// Returns connections after their handshake. Ends when the receivers are dropped.
-    pub(crate) fn connections(self, tls: Tls, replica: Replica) -> Connections {
+    pub(crate) fn connections(mut self, tls: Tls, replica: Replica) -> Connections {
         let (to_strangers, strangers) = mpsc::channel(64);
         let (to_nodes, nodes) = mpsc::channel(64);
         let (to_managers, managers) = mpsc::channel(64);
@@ -186,7 +213,9 @@ pub(crate) struct Connections {
 }
 
 async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<Incoming> {
-    let _ = api::connect::tune(&socket.stream);
+    if let HostStream::Tcp(stream) = &socket.stream {
+        let _ = api::connect::tune(stream);
+    }
     let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, accept_tls(socket, tls)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => {
@@ -234,7 +263,7 @@ async fn accept_tls(socket: Socket, tls: &Tls) -> io::Result<TlsStream<Socket>> 
 
 /// A TCP connection. Its traffic is counted until the peer has proved to be a node.
 struct Socket {
-    stream: TcpStream,
+    stream: HostStream,
     permit: Option<Permit>,
     /// The number of bytes that were read.
     received: usize,
@@ -333,9 +362,10 @@ impl Incoming {
 
     /// Moves the connection to the current runtime.
     pub(crate) fn move_here(mut self) -> io::Result<Self> {
-        let socket = &mut self.socket().stream;
-        let same = std::net::TcpStream::from(socket.as_fd().try_clone_to_owned()?);
-        *socket = TcpStream::from_std(same)?;
+        if let HostStream::Tcp(socket) = &mut self.socket().stream {
+            let same = std::net::TcpStream::from(socket.as_fd().try_clone_to_owned()?);
+            *socket = TcpStream::from_std(same)?;
+        }
         Ok(self)
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use api::simulation;
 use rustix::process::setpriority_process;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -27,8 +28,15 @@ pub(crate) struct RaftRuntime {
 }
 
 impl RaftRuntime {
-    /// Starts the thread.
+    /// Starts the thread. A simulation has only one, which Raft shares.
     pub(crate) fn start() -> std::io::Result<Self> {
+        if simulation::is_active() {
+            return Ok(RaftRuntime {
+                runtime: Handle::current(),
+                end: Mutex::default(),
+            });
+        }
+
         let runtime = Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(BLOCKING_THREADS)
@@ -70,7 +78,8 @@ impl RaftRuntime {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
-        self.runtime.spawn_blocking(work)
+        let _inside = self.runtime.enter();
+        simulation::spawn_blocking(work)
     }
 
     /// Leaves something to it.

@@ -46,6 +46,14 @@ const OURS: &str = "mini";
 
 /// The addresses of this host that others could reach.
 pub(crate) fn local() -> Vec<Local> {
+    if let Some(host) = api::simulation::host() {
+        return vec![Local {
+            interface: "eth0".to_owned(),
+            address: host.address(),
+            is_single: false,
+        }];
+    }
+
     let Ok(all) = nix::ifaddrs::getifaddrs() else {
         return Vec::new();
     };

@@ -8,13 +8,16 @@ use worker::Worker;
 
 use crate::daemon::{Daemon, Phase};
 use crate::error::{Error, Result};
+use crate::machine::Machine;
 use crate::member::Member;
 use crate::options::Options;
 use crate::repair::{self, FIRST_PAUSE, LONGEST_PAUSE};
-use crate::{gossip_task, host_state, images, paths, session, work};
+use crate::{host_state, images, session, work};
 
 /// How long to wait for the managers to see a new node as ready.
 const READY: Duration = Duration::from_secs(3);
+/// How long another manager may take to lead before this one stops anyway.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why the manager of a clone doesn't start after a restart of its daemon.
 const KNOWN_CLONE: &str = "this host is a clone of another manager: if that one works, run `minictl cluster leave --force` here and join again, \
@@ -22,12 +25,11 @@ const KNOWN_CLONE: &str = "this host is a clone of another manager: if that one 
 
 impl Daemon {
     /// Restores the state from when the daemon last ran.
-    pub(crate) async fn start(options: Options) -> Self {
-        let daemon = Daemon::new(options);
+    pub(crate) async fn start(options: Options, machine: Box<dyn Machine>) -> Self {
+        let daemon = Daemon::new(options, machine);
         let phase = daemon.load().await;
         if matches!(phase, Phase::Inactive) {
-            let daemon = daemon.clone();
-            tokio::task::spawn_blocking(move || work::warn_of_stray_tasks(daemon.options()));
+            daemon.machine().warn_of_stray_tasks();
         }
         let failed = matches!(phase, Phase::Failed(_));
         daemon.set_phase(phase);
@@ -63,7 +65,7 @@ impl Daemon {
         let state = self.files().load()?;
         let tls = Tls::new(identity.credential)?;
         let node_id = tls.peer().node_id;
-        let worker = Worker::start(work::executor(self.options(), &node_id), &node_id);
+        let worker = Worker::start(self.machine().executor(&node_id), &node_id);
         let member = Member::new(
             tls,
             identity.data_key,
@@ -81,13 +83,11 @@ impl Daemon {
         } else if state.raft_id.is_some() {
             self.start_manager_unless_cloned(&member).await?;
         }
-        member.spawn(paths::keep_ports_open(self.options().clone()));
+        self.machine().start_networking(&member);
         member.spawn(session::run(self.clone(), member.clone()));
         images::start(&member, self.options().image_bandwidth);
         member.spawn(repair::watch_manager(self.clone(), member.clone()));
         member.spawn(repair::watch_certificate(self.clone(), member.clone()));
-        let interval = self.options().gossip_interval;
-        member.spawn(gossip_task::run(member.clone(), gossip::PORT, interval));
         member.spawn(host_state::keep_manager_address(
             self.clone(),
             member.clone(),
@@ -128,12 +128,12 @@ impl Daemon {
 
     /// Shuts the daemon down: hands over the leadership and stops the manager. Containers keep
     /// running.
-    pub(crate) async fn shutdown(&self, hand_over: Duration) {
+    pub(crate) async fn shutdown(&self) {
         let _changing = self.lock().await;
         if let Phase::Member(member) = self.phase() {
             member.abort_tasks();
             if let Some(manager) = member.manager() {
-                manager.hand_over(hand_over).await;
+                manager.hand_over(HAND_OVER_TIMEOUT).await;
             }
             self.stop_manager(&member).await;
         }
@@ -145,7 +145,7 @@ impl Daemon {
             Phase::Inactive => Vec::new(),
             Phase::Member(member) => work::remove_tasks(member.worker()).await,
             Phase::Locked(_) | Phase::Failed(_) => {
-                work::remove_tasks(&Worker::start(work::executor(self.options(), ""), "")).await
+                work::remove_tasks(&Worker::start(self.machine().executor(""), "")).await
             }
         }
     }
@@ -163,7 +163,7 @@ impl Daemon {
             self.stop_manager(&member).await;
         }
         self.set_phase(Phase::Inactive);
-        paths::open_ports(self.options(), false);
+        self.machine().open_ports(false);
         self.files().forget()
     }
 

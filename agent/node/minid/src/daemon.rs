@@ -8,6 +8,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use tonic::Status;
 
 use crate::files::Files;
+use crate::machine::Machine;
 use crate::member::Member;
 use crate::options::Options;
 use crate::shutdown::HostShutdown;
@@ -18,6 +19,7 @@ pub(crate) struct Daemon(Arc<Inner>);
 
 struct Inner {
     options: Options,
+    machine: Box<dyn Machine>,
     files: Files,
     boot_id: u64,
     host_shutdown: HostShutdown,
@@ -40,12 +42,13 @@ pub(crate) enum Phase {
 }
 
 impl Daemon {
-    pub(crate) fn new(options: Options) -> Self {
+    pub(crate) fn new(options: Options, machine: Box<dyn Machine>) -> Self {
         Daemon(Arc::new(Inner {
             files: Files::under(&options.data_root),
             boot_id: crate::boot_id::of(&options.run_root),
             host_shutdown: HostShutdown::default(),
             options,
+            machine,
             phase: RwLock::new(Phase::Inactive),
             changing: Mutex::default(),
         }))
@@ -53,6 +56,10 @@ impl Daemon {
 
     pub(crate) fn options(&self) -> &Options {
         &self.0.options
+    }
+
+    pub(crate) fn machine(&self) -> &dyn Machine {
+        &*self.0.machine
     }
 
     pub(crate) fn files(&self) -> &Files {

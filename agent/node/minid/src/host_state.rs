@@ -12,7 +12,6 @@ use server::HostAddress;
 
 use crate::addresses;
 use crate::daemon::Daemon;
-use crate::description::describe;
 use crate::member::Member;
 use crate::repair;
 
@@ -36,7 +35,7 @@ impl HostState {
     pub(crate) fn read(daemon: &Daemon, member: &Member) -> Self {
         HostState {
             address: address(member),
-            description: describe(daemon.options()),
+            description: daemon.machine().describe(),
             boot_id: daemon.boot_id(),
         }
     }

@@ -21,30 +21,29 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Keeps this node's images and volumes, and exchanges them with other nodes, for as long as the
 /// host is this node.
 pub(crate) fn start(member: &Member, bandwidth: Option<NonZeroU64>) {
-    if let Some((distribution, volumes)) = member
-        .worker()
-        .distribution()
-        .zip(member.worker().volumes())
-    {
-        member.spawn(distribution.clone().keep_in_sync());
-        member.spawn(distribution.clone().keep_disk_clean());
+    let Some(distribution) = member.worker().distribution() else {
+        return;
+    };
+    member.spawn(distribution.clone().keep_in_sync());
+    member.spawn(distribution.clone().keep_disk_clean());
+
+    let mut routes = distribution.blob_service(bandwidth);
+    if let Some(volumes) = member.worker().volumes() {
         member.spawn(volumes.clone().run());
-        let routes = volumes.add_service(distribution.blob_service(bandwidth));
-        member.spawn(serve(member.tls().clone(), routes));
+        routes = volumes.add_service(routes);
     }
+    member.spawn(serve(member.tls().clone(), routes));
 }
 
 /// Passes on the channel of a new session.
 pub(crate) fn connect(member: &Member, managers: &Channel) {
-    if let Some((distribution, volumes)) = member
-        .worker()
-        .distribution()
-        .zip(member.worker().volumes())
-    {
-        let tls = member.tls().clone();
-        let dial = move |source: &DownloadSource| dial(tls.clone(), source);
-        volumes.connect(managers.clone(), Arc::new(dial.clone()));
-        distribution.connect(managers.clone(), Arc::new(dial));
+    let tls = member.tls().clone();
+    let dial = Arc::new(move |source: &DownloadSource| dial(tls.clone(), source));
+    if let Some(volumes) = member.worker().volumes() {
+        volumes.connect(managers.clone(), dial.clone());
+    }
+    if let Some(distribution) = member.worker().distribution() {
+        distribution.connect(managers.clone(), dial);
     }
 }
 

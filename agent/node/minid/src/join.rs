@@ -58,7 +58,11 @@ pub(crate) async fn request_certificate(
             .unwrap_or_default(),
     };
     let has_address = !wishes.advertise_address.is_empty() || !wishes.listen_address.is_empty();
-    let call_back = CallBack::listen().await.filter(|_| !has_address);
+    let call_back = if has_address {
+        None
+    } else {
+        CallBack::listen().await
+    };
     let nonce = call_back.as_ref().map(|call_back| call_back.nonce);
     let asking = keep_asking(&token, addresses, &request, nonce);
     let (reply, bundle) = match call_back {

@@ -26,6 +26,8 @@ mod host;
 mod host_state;
 mod images;
 mod join;
+mod linux;
+mod machine;
 mod manager;
 mod member;
 mod metrics;
@@ -36,6 +38,8 @@ mod renewal;
 mod repair;
 mod session;
 mod shutdown;
+#[cfg(feature = "simulation")]
+mod simulated;
 mod socket;
 mod storage;
 mod ui;
@@ -52,11 +56,11 @@ use tracing_subscriber::util::SubscriberInitExt;
 use daemon::Daemon;
 use error::{Error, Result};
 use options::Options;
+#[cfg(feature = "simulation")]
+pub use simulated::SimulatedDaemon;
 
 /// The exit code for a configuration error in systemd: a restart doesn't help.
 const LATER_VERSION: u8 = 78;
-/// How long another manager may take to lead before this one stops anyway.
-const HAND_OVER: Duration = Duration::from_secs(3);
 /// The maximum of blocking threads; the worker uses about a dozen. Idle ones exit after a while.
 const BLOCKING: usize = 24;
 const IDLE: Duration = Duration::from_secs(2);
@@ -121,7 +125,8 @@ async fn run(options: Options) -> Result<()> {
     let metrics = metrics::MetricsListener::on(options.metrics_address).await?;
     let socket = socket::Socket::take(&options)?;
     let ui = ui::Ui::start(&options).await?;
-    let daemon = Daemon::start(options).await;
+    let machine = linux::LinuxMachine(options.clone());
+    let daemon = Daemon::start(options, Box::new(machine)).await;
     recorder::start(work::config(daemon.options())).map_err(Error::io("start", "the recorder"))?;
     tokio::spawn(metrics.serve(daemon.clone()));
     tokio::spawn(alerts::check_while_leading(daemon.clone()));
@@ -139,6 +144,6 @@ async fn run(options: Options) -> Result<()> {
         }
     }
     notify::stopping();
-    daemon.shutdown(HAND_OVER).await;
+    daemon.shutdown().await;
     Ok(())
 }

@@ -9,7 +9,7 @@ use server::{Listening, Manager, ManagerSetup, timings};
 
 use crate::backups::HostRepositories;
 use crate::daemon::Daemon;
-use crate::description::{describe, hostname};
+use crate::description::hostname;
 use crate::error::{Error, Result};
 use crate::member::Member;
 use crate::{images, renewal, work};
@@ -103,7 +103,7 @@ impl Daemon {
         );
         member.change_state(|state| state.raft_id = Some(raft_id))?;
         let manager = self.start_manager(member).await?;
-        backup::settle(&manager, &founder, &describe(self.options())).await?;
+        backup::settle(&manager, &founder, &self.machine().describe()).await?;
         backup::secede(&manager).await?;
         member.change_state(|state| {
             state.forcing = None;

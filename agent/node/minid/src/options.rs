@@ -250,6 +250,18 @@ impl Options {
         Ok(options)
     }
 
+    /// Returns the default options for a node that keeps all its files in one directory.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn under(home: &Path, name: &str) -> Result<Self, SettingError> {
+        let settings = Settings {
+            name: Some(name.to_owned()),
+            data_root: Some(home.join("data")),
+            run_root: Some(home.join("run")),
+            ..Settings::default()
+        };
+        complete(settings, Settings::default())
+    }
+
     /// How this node encrypts.
     pub(crate) fn tunnel(&self) -> Tunnel {
         Tunnel {

@@ -13,7 +13,6 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
-use worker::AddressChanges;
 
 use crate::addresses;
 use crate::daemon::Daemon;
@@ -46,7 +45,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
     let mut connection: Option<ManagerConnection> = None;
     // Whether no known manager has answered.
     let mut is_lost = false;
-    let mut storage = StorageScanner::start(crate::work::config(daemon.options()));
+    let mut storage = daemon.machine().scan_storage();
     loop {
         if managers.is_empty() {
             managers = candidates(&member, is_lost);
@@ -200,8 +199,7 @@ async fn run_one(
     let mut heartbeats = tokio::time::interval(CLOCK_INTERVAL);
     let mut renewal = Renewal::of(member);
     let mut streams = WorkerStreams::default();
-    let addresses = AddressChanges::watch();
-    let engine_config = crate::work::config(daemon.options());
+    let addresses = daemon.machine().watch_addresses();
     let mut host_meter = dashboard::HostMeter::default();
     let mut count_round = 0;
     let mut storage_report = None;
@@ -278,7 +276,7 @@ async fn run_one(
                     usage: member.worker().usage(),
                     count_round: requests.as_ref().map_or(0, |_| count_round),
                     requests: requests.unwrap_or_default(),
-                    host: host_meter.read(&engine_config),
+                    host: daemon.machine().usage(&mut host_meter),
                     changed: has_changed.then(|| now.to_request()),
                     storage: storage_report.take(),
                     paths: paths.borrow_and_update().clone(),

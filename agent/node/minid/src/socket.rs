@@ -13,11 +13,13 @@ use api::metadata::LocalUser;
 use api::v1::host_server::HostServer;
 use engine::socket::SocketFile;
 use http::{Request, Response};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixListener;
+use tokio_stream::Stream;
 use tokio_stream::wrappers::UnixListenerStream;
 use tonic::body::Body;
 use tonic::service::Routes;
-use tonic::transport::server::UdsConnectInfo;
+use tonic::transport::server::{Connected, UdsConnectInfo};
 use tower::{Service, ServiceExt};
 
 use crate::daemon::Daemon;
@@ -60,22 +62,34 @@ impl Socket {
 
     pub(crate) async fn serve(self, daemon: Daemon, ui: Option<Ui>) -> Result<()> {
         let _gone_at_the_end = self.file;
-        let host = HostServer::new(HostService {
-            host: Host(daemon.clone()),
-            ui,
-        })
-        .max_decoding_message_size(api::MAX_MESSAGE_BYTES);
-        let to_manager = tower::layer::layer_fn(move |routes: Routes| ManagerOrHost {
-            daemon: daemon.clone(),
-            routes,
-        });
-        let served = tonic::transport::Server::builder()
-            .layer(to_manager)
-            .add_service(host)
-            .serve_with_incoming(UnixListenerStream::new(self.listener))
-            .await;
-        served.map_err(|error| Error::Serve(error.into()))
+        serve(daemon, ui, UnixListenerStream::new(self.listener)).await
     }
+}
+
+/// Serves the connections of local clients.
+pub(crate) async fn serve<C>(
+    daemon: Daemon,
+    ui: Option<Ui>,
+    clients: impl Stream<Item = std::io::Result<C>>,
+) -> Result<()>
+where
+    C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+{
+    let host = HostServer::new(HostService {
+        host: Host(daemon.clone()),
+        ui,
+    })
+    .max_decoding_message_size(api::MAX_MESSAGE_BYTES);
+    let to_manager = tower::layer::layer_fn(move |routes: Routes| ManagerOrHost {
+        daemon: daemon.clone(),
+        routes,
+    });
+    let served = tonic::transport::Server::builder()
+        .layer(to_manager)
+        .add_service(host)
+        .serve_with_incoming(clients)
+        .await;
+    served.map_err(|error| Error::Serve(error.into()))
 }
 
 /// Routes requests about the cluster to the local manager, and others to the host service.

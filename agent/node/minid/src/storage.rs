@@ -23,7 +23,7 @@ type Answer = Option<(StorageQuery, NodeStorage)>;
 /// Answers the leader's queries. Its thread ends when it is dropped.
 pub(crate) struct StorageScanner {
     query: Option<StorageQuery>,
-    queries: mpsc::Sender<StorageQuery>,
+    begin_scan: Box<dyn Fn(StorageQuery) + Send>,
     answers: watch::Receiver<Answer>,
 }
 
@@ -35,7 +35,21 @@ impl StorageScanner {
         std::thread::spawn(move || answer(&config, &received, &sender));
         StorageScanner {
             query: None,
-            queries,
+            // The thread runs as long as the sender exists.
+            begin_scan: Box::new(move |query| drop(queries.send(query))),
+            answers,
+        }
+    }
+
+    /// Returns a scanner that finds nothing, and needs no thread.
+    #[cfg(feature = "simulation")]
+    pub(crate) fn of_empty_host() -> Self {
+        let (sender, answers) = watch::channel(None);
+        StorageScanner {
+            query: None,
+            begin_scan: Box::new(move |query| {
+                sender.send_replace(Some((query, NodeStorage::default())));
+            }),
             answers,
         }
     }
@@ -43,8 +57,7 @@ impl StorageScanner {
     /// Sets the query to answer. After `None`, the same query is answered again.
     pub(crate) fn ask(&mut self, query: Option<StorageQuery>) {
         if let Some(new) = query.clone().filter(|_| query != self.query) {
-            // The thread runs as long as the sender exists.
-            let _ = self.queries.send(new);
+            (self.begin_scan)(new);
         }
         self.query = query;
     }

@@ -10,6 +10,7 @@ use model::{Health, TaskAddress};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::assigned_task::AssignedTask;
+use crate::distribution::Distribution;
 use crate::executor::{
     Container, Executor, GraceExtension, LogLine, LogOptions, Logs, NetworkReport, Reading,
 };
@@ -17,8 +18,12 @@ use crate::fabric::DesiredNetworkState;
 use crate::failure::Failure;
 use crate::step::Observed;
 
-#[derive(Debug)]
-pub(crate) struct FakeExecutor {
+/// An executor whose containers exist only in memory.
+#[derive(Debug, Default)]
+pub struct FakeExecutor {
+    distribution: Option<Arc<Distribution>>,
+    /// How long it takes to find the containers.
+    find_time: Duration,
     state: Mutex<State>,
     changed: watch::Sender<()>,
 }
@@ -37,15 +42,6 @@ struct State {
     written: Vec<String>,
 }
 
-impl Default for FakeExecutor {
-    fn default() -> Self {
-        FakeExecutor {
-            state: Mutex::default(),
-            changed: watch::Sender::new(()),
-        }
-    }
-}
-
 pub(crate) fn ended(exit_code: i32) -> Observed {
     Observed::Exited {
         exit_code,
@@ -59,53 +55,78 @@ fn id(task: &str) -> String {
 }
 
 impl FakeExecutor {
+    /// Returns the executor of the host's next daemon. It has a copy of the containers, takes
+    /// `find_time` to find them, and exchanges the images of a real engine with other nodes.
+    pub fn successor(&self, engine: Arc<engine::Engine>, find_time: Duration) -> Self {
+        let state = State {
+            containers: self.state().containers.clone(),
+            ..State::default()
+        };
+        FakeExecutor {
+            distribution: Some(Arc::new(Distribution::new(engine))),
+            find_time,
+            state: Mutex::new(state),
+            ..FakeExecutor::default()
+        }
+    }
+
+    /// Returns the IDs of the tasks whose containers run.
+    pub fn running(&self) -> BTreeSet<String> {
+        let state = self.state();
+        let live = state
+            .containers
+            .iter()
+            .filter(|(_, observed)| observed.is_live());
+        live.map(|(task, _)| task.clone()).collect()
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }
 
     /// Sets the state of a task's container.
-    pub(crate) fn set(&self, task: &str, observed: Observed) {
+    pub fn set(&self, task: &str, observed: Observed) {
         self.state().containers.insert(task.to_owned(), observed);
         self.changed.send_replace(());
     }
 
     /// Sets the health that containers start with.
-    pub(crate) fn set_health(&self, health: Health) {
+    pub fn set_health(&self, health: Health) {
         self.state().health = health;
     }
 
     /// Makes every container write to a volume.
-    pub(crate) fn mount(&self, volume: &str) {
+    pub fn mount(&self, volume: &str) {
         self.state().written.push(volume.to_owned());
     }
 
     /// The task cannot be prepared.
-    pub(crate) fn refuse(&self, task: &str, why: &str) {
+    pub fn refuse(&self, task: &str, why: &str) {
         self.state().refused.insert(task.to_owned(), why.to_owned());
     }
 
     /// Sets each task's number of open connections.
-    pub(crate) fn set_flows(&self, flows: usize) {
+    pub fn set_flows(&self, flows: usize) {
         self.state().flows = flows;
     }
 
     /// Makes programming fail with this reason; `None` resets it.
-    pub(crate) fn spoil(&self, why: Option<&str>) {
+    pub fn spoil(&self, why: Option<&str>) {
         self.state().unprogrammable = why.map(str::to_owned);
     }
 
     /// What was programmed last.
-    pub(crate) fn programmed(&self) -> Option<Arc<DesiredNetworkState>> {
+    pub fn programmed(&self) -> Option<Arc<DesiredNetworkState>> {
         self.state().programmed.clone()
     }
 
     /// The tasks that were withdrawn.
-    pub(crate) fn withdrawn(&self) -> Vec<String> {
+    pub fn withdrawn(&self) -> Vec<String> {
         self.state().withdrawn.iter().cloned().collect()
     }
 
     /// What was done with containers so far.
-    pub(crate) fn done(&self) -> Vec<String> {
+    pub fn done(&self) -> Vec<String> {
         let of_network = |done: &String| {
             ["program ", "unprogram ", "withdraw ", "resync "]
                 .iter()
@@ -117,11 +138,12 @@ impl FakeExecutor {
     }
 
     /// Returns all that was done so far.
-    pub(crate) fn everything(&self) -> Vec<String> {
+    pub fn everything(&self) -> Vec<String> {
         self.state().done.clone()
     }
 
-    pub(crate) fn observed(&self, task: &str) -> Option<Observed> {
+    /// Returns the state of a task's container, if it has one.
+    pub fn observed(&self, task: &str) -> Option<Observed> {
         self.state().containers.get(task).cloned()
     }
 
@@ -151,7 +173,12 @@ impl FakeExecutor {
 
 #[tonic::async_trait]
 impl Executor for FakeExecutor {
+    fn distribution(&self) -> Option<Arc<Distribution>> {
+        self.distribution.clone()
+    }
+
     async fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
+        tokio::time::sleep(self.find_time).await;
         let tasks: Vec<String> = self.state().containers.keys().cloned().collect();
         Ok(tasks
             .into_iter()

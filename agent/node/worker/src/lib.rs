@@ -56,7 +56,7 @@ mod worker;
 
 #[cfg(test)]
 mod contract;
-#[cfg(test)]
+#[cfg(any(test, feature = "fake"))]
 mod fake;
 #[cfg(test)]
 mod worker_tests;
@@ -68,6 +68,8 @@ pub use executor::{
     Container, Executor, GraceExtension, LogLine, LogOptions, Logs, NetworkReport, Pulled, Reading,
 };
 pub use failure::Failure;
+#[cfg(any(test, feature = "fake"))]
+pub use fake::FakeExecutor;
 pub use history_reader::HistoryReader;
 pub use local::{
     AddressChanges, EngineExecutor, NodeInfo, Tunnel, keep_repaired, open_node_ports,

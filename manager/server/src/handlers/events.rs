@@ -186,7 +186,7 @@ async fn with_journal<T: Send + 'static>(
     work: impl FnOnce(&EventJournal) -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
     let journal = manager.event_journal().clone();
-    let result = tokio::task::spawn_blocking(move || work(&journal)).await;
+    let result = api::simulation::spawn_blocking(move || work(&journal)).await;
     result
         .unwrap_or_else(|error| Err(error.into()))
         .map_err(|error| {

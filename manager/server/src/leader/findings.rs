@@ -19,7 +19,7 @@ pub(super) async fn make_when_wanted(manager: Manager) {
         let now = Timestamp::now();
         let view = manager.replica().view();
         let reply = ask_nodes(&manager, &view, &findings::query(now), TIMEOUT).await;
-        match tokio::task::spawn_blocking(move || Findings::of(&reply, now)).await {
+        match api::simulation::spawn_blocking(move || Findings::of(&reply, now)).await {
             Ok(findings) => cache.set(findings),
             Err(error) => tracing::warn!(%error, "the history can't be examined"),
         }

@@ -493,7 +493,7 @@ fn start_raft(
             transport,
             timings,
             snapshot_every,
-            threads: true,
+            threads: !api::simulation::is_active(),
         };
         Ok(Consensus::start(setup, machine).await?)
     }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::simulation;
 use identity::DataKey;
 use wal::{Cipher, Log, Options, RealDisk, WalError, Writer};
 
@@ -12,6 +13,9 @@ use super::ManagerError;
 /// How long a stopping manager may take to release its directory. Its connections keep that open,
 /// and those to nodes that are cut off only end when their pings time out.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A segment is filled with zeros when it is created, which would take most of a simulation's time.
+const SIMULATED_SEGMENT_BYTES: u64 = 256 << 10;
 
 /// The key as the log and the snapshots use it.
 struct Sealing(DataKey);
@@ -35,12 +39,13 @@ pub(crate) struct Storage {
 
 impl Storage {
     pub(crate) async fn open(directory: &Path, key: DataKey) -> Result<Self, ManagerError> {
+        let mut options = Options::default();
+        if simulation::is_active() {
+            options.segment_bytes = SIMULATED_SEGMENT_BYTES;
+        }
+
         let cipher: Arc<dyn Cipher> = Arc::new(Sealing(key));
-        let log = Log::open(
-            take(&directory.join("log")).await?,
-            cipher.clone(),
-            Options::default(),
-        )?;
+        let log = Log::open(take(&directory.join("log")).await?, cipher.clone(), options)?;
         if let Some(repair) = log.repaired() {
             tracing::warn!(
                 segment = repair.segment,
@@ -49,8 +54,14 @@ impl Storage {
             );
         }
         let snapshots = take(&directory.join("snapshots")).await?;
+
+        let writer = if simulation::is_active() {
+            Writer::inline(log)
+        } else {
+            Writer::spawn(log).map_err(ManagerError::Thread)?
+        };
         Ok(Storage {
-            log: Arc::new(Writer::spawn(log).map_err(ManagerError::Thread)?),
+            log: Arc::new(writer),
             snapshots,
             cipher,
         })

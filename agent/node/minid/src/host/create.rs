@@ -16,7 +16,6 @@ use tonic::Status;
 use super::{Host, internal};
 use crate::addresses;
 use crate::daemon::Phase;
-use crate::description::describe;
 use crate::files::NodeState;
 use crate::manager::new_raft_id;
 
@@ -162,7 +161,7 @@ impl Host {
                 availability,
                 ..NodeSpec::default()
             },
-            description: describe(self.0.options()),
+            description: self.0.machine().describe(),
             status: NodeStatus {
                 state: Seen::Unknown.into(),
                 ..NodeStatus::default()

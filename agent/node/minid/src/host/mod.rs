@@ -16,10 +16,9 @@ use tonic::{Request, Response, Status, Streaming};
 use leave::report_departure;
 
 use crate::daemon::{Daemon, Phase};
-use crate::description::{describe, hostname};
+use crate::description::hostname;
 use crate::files::NodeState;
 use crate::member::{Admission, Member};
-use crate::paths;
 use crate::session::join_group;
 use crate::ui::Ui;
 use crate::{addresses, join};
@@ -341,16 +340,16 @@ impl Host {
             return Err(Status::invalid_argument(addresses::AddressError::OnlyIpv6));
         }
         // The first session sends the rest; join requests are limited in size.
-        let mut description = describe(self.0.options());
+        let mut description = self.0.machine().describe();
         description.used_ranges.clear();
         // The leader may have to call back.
-        paths::open_ports(self.0.options(), true);
+        self.0.machine().open_ports(true);
         let named = chosen.as_ref().filter(|_| explicit);
         let named = named.and_then(|(_, advertise)| addresses::ip_of(advertise));
         let issued =
             join::request_certificate(&request.token, &addresses, &description, &request, named)
                 .await
-                .inspect_err(|_| paths::open_ports(self.0.options(), false))?;
+                .inspect_err(|_| self.0.machine().open_ports(false))?;
         let reply = issued.reply;
         let found = reply.address.parse().ok();
         let chosen = found

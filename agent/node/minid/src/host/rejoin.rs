@@ -8,7 +8,6 @@ use tonic::Status;
 
 use super::Host;
 use crate::daemon::Phase;
-use crate::description::describe;
 use crate::member::Member;
 use crate::{addresses, join, renewal};
 
@@ -70,7 +69,7 @@ impl Host {
         }
 
         let managers = join::named_managers(request)?;
-        let description = describe(self.0.options());
+        let description = self.0.machine().describe();
         let former = member.tls().credential();
         let issued =
             join::request_readmission(&request.token, &managers, description, former).await?;

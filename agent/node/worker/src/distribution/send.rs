@@ -118,7 +118,7 @@ async fn read(file: Arc<File>, offset: u64) -> std::io::Result<Bytes> {
         data.truncate(length);
         Ok(Bytes::from(data))
     };
-    tokio::task::spawn_blocking(read).await?
+    api::simulation::spawn_blocking(read).await?
 }
 
 /// Spreads chunks over time.

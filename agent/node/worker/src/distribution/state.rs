@@ -160,7 +160,7 @@ impl Distribution {
         work: impl FnOnce(&Engine) -> engine::Result<T> + Send + 'static,
     ) -> Result<T, Failure> {
         let engine = self.engine.clone();
-        let done = tokio::task::spawn_blocking(move || work(&engine)).await;
+        let done = api::simulation::spawn_blocking(move || work(&engine)).await;
         Ok(done.map_err(|_| Failure::Interrupted("the transfer of an image"))??)
     }
 }

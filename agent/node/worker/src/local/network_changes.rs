@@ -32,8 +32,8 @@ impl NetworkChanges {
     }
 }
 
-/// Reports added and removed host addresses.
-#[derive(Debug)]
+/// Reports added and removed host addresses. The default reports none.
+#[derive(Debug, Default)]
 pub struct AddressChanges(Option<AsyncFd<Monitor>>);
 
 impl AddressChanges {

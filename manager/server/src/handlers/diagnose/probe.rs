@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use model::{Node, NodeState};
 use store::View;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -29,8 +28,9 @@ pub(crate) async fn silent_nodes(view: &View, port: u16) -> BTreeSet<String> {
         let mut probes = JoinSet::new();
         for node in chunk {
             let id = node.id.clone();
-            let connecting = TcpStream::connect((node.status.address.clone(), port));
+            let address = format!("{}:{port}", node.status.address);
             probes.spawn(async move {
+                let connecting = api::connect::plain(&address);
                 let answers = matches!(timeout(TIMEOUT, connecting).await, Ok(Ok(_)));
                 (!answers).then_some(id)
             });
