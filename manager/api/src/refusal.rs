@@ -21,6 +21,17 @@ pub fn reason(status: &Status) -> Reason {
     details.map_or(Reason::Unspecified, |details| details.reason())
 }
 
+/// Refuses a request that has met an election, a start or a change of the managers. It must have had
+/// no effect, because [`retry`](crate::retry) sends it again even if it is not idempotent.
+pub fn not_yet(message: impl Into<String>) -> Status {
+    refuse(Code::Unavailable, Reason::NotYet, message)
+}
+
+/// Returns whether a status was made by [`not_yet`].
+pub fn is_not_yet(status: &Status) -> bool {
+    reason(status) == Reason::NotYet
+}
+
 /// Tells a node that it was removed from the cluster.
 pub fn removed(node_id: &str) -> Status {
     let message = format!(

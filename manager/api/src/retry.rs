@@ -1,18 +1,70 @@
-//! Repeats requests to a daemon while their outcome is unknown.
+//! The one place where requests wait for an election, a start or a change of the managers.
+//!
+//! Any request can be repeated after [`not_yet`](crate::refusal::not_yet). An idempotent one can also
+//! be repeated while its outcome is unknown.
 
 use std::error::Error;
 use std::io;
 use std::time::Duration;
 
 use sys::error::root;
+use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
+use crate::refusal::is_not_yet;
+
 /// How long a request is retried if there is no leader. A manager waits as long for one itself.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+pub const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two attempts: the first, doubled each time up to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// Makes attempts until one succeeds or fails for good. `may_repeat` is usually [`is_not_yet`], or
+/// [`is_outcome_unknown`] for an idempotent request.
+///
+/// The timeout judges the outage, and begins with it. A request that has worked for a minute before
+/// it loses its leader still has all of that time to find the next one.
+///
+/// # Errors
+/// The first status that may not be repeated, or the last one after the timeout.
+pub async fn repeat<T, F>(
+    timeout: Duration,
+    may_repeat: fn(&Status) -> bool,
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, Status>>,
+{
+    let mut outage_began = None;
+    let mut undecided = None;
+    let mut pause = FIRST_PAUSE;
+    loop {
+        let sent_at = Instant::now();
+        let status = match attempt().await {
+            Err(status) if may_repeat(&status) => status,
+            result => return result,
+        };
+
+        // A manager holds a request for a while before it says "not yet".
+        let noticed_at = if is_not_yet(&status) {
+            sent_at
+        } else {
+            Instant::now()
+        };
+        if outage_began.get_or_insert(noticed_at).elapsed() + pause > timeout {
+            // The last refusal must not hide that an earlier attempt may still take effect.
+            return Err(undecided.unwrap_or(status));
+        }
+
+        tracing::debug!(reason = status.message(), "a request is repeated");
+        if status.code() == Code::Unknown && status.source().is_none() {
+            undecided = Some(status);
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(MAX_PAUSE);
+    }
+}
 
 /// Sends a request, and repeats it while its outcome is unknown. The managers carry it out only
 /// once for each `request_id`.
@@ -25,26 +77,22 @@ pub async fn call<Q: Clone, A, F>(
 where
     F: Future<Output = Result<Response<A>, Status>>,
 {
-    let deadline = tokio::time::Instant::now() + RETRY_TIMEOUT;
-    let mut pause = FIRST_PAUSE;
-    loop {
+    repeat(RETRY_TIMEOUT, is_transient, || {
         let mut request = Request::new(message.clone());
         if let Ok(id) = request_id.parse() {
             request
                 .metadata_mut()
                 .insert(crate::metadata::REQUEST_ID, id);
         }
-        let status = match call(channel.clone(), request).await {
-            Ok(response) => return Ok(response.into_inner()),
-            Err(status) => status,
-        };
-        let again = is_outcome_unknown(&status) && connection_error(&status).is_none();
-        if !again || tokio::time::Instant::now() + pause > deadline {
-            return Err(status);
-        }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(MAX_PAUSE);
-    }
+        call(channel.clone(), request)
+    })
+    .await
+    .map(Response::into_inner)
+}
+
+/// A client doesn't wait for a daemon that isn't running.
+fn is_transient(status: &Status) -> bool {
+    is_outcome_unknown(status) && connection_error(status).is_none()
 }
 
 /// The daemon's message; for connection errors also their cause.
@@ -59,7 +107,12 @@ pub fn message(status: &Status) -> String {
 /// Whether the request may or may not have been carried out: no manager could take it, or the
 /// leader was lost.
 pub fn is_outcome_unknown(status: &Status) -> bool {
-    matches!(status.code(), Code::Unavailable | Code::Unknown)
+    match status.code() {
+        Code::Unavailable | Code::Unknown => true,
+        // tonic also has these codes for a connection that closes. Only then is there a source.
+        Code::Cancelled | Code::Internal => status.source().is_some(),
+        _ => false,
+    }
 }
 
 /// Why the connection failed; `None` if the daemon has answered. Retries don't help against such

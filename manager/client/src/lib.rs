@@ -57,10 +57,7 @@ impl Client {
             let _inside = runtime.enter();
             endpoint.channel()?
         };
-        let connection = Connection {
-            channel,
-            time_limit: None,
-        };
+        let connection = Connection::new(channel);
         Ok(Client {
             runtime,
             connection,
@@ -147,6 +144,14 @@ impl Client {
 }
 
 impl Connection {
+    /// Creates a connection that sends its requests over a channel.
+    pub fn new(channel: Channel) -> Connection {
+        Connection {
+            channel,
+            time_limit: None,
+        }
+    }
+
     /// Sends a request, and repeats it with the same request ID while its outcome is unknown. The
     /// managers carry it out only once.
     async fn repeated<Q: Clone, A, F>(

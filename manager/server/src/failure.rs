@@ -1,5 +1,6 @@
 //! Errors as callers see them.
 
+use api::refusal;
 use consensus::{MembershipError, ProposeError, ReadError};
 use identity::IdentityError;
 use orchestrator::exposure::ExposureError;
@@ -9,13 +10,13 @@ use tonic::Status;
 
 pub(crate) fn proposal(error: ProposeError) -> Status {
     match error {
-        ProposeError::NotLeader(_) => Status::unavailable(error.to_string()),
+        ProposeError::NotLeader(_) => refusal::not_yet(error.to_string()),
         ProposeError::Unknown(_) => Status::unknown(error.to_string()),
     }
 }
 
 pub(crate) fn read(error: ReadError) -> Status {
-    Status::unavailable(error.to_string())
+    refusal::not_yet(error.to_string())
 }
 
 pub(crate) fn refusal(refusal: Refusal) -> Status {
@@ -23,15 +24,16 @@ pub(crate) fn refusal(refusal: Refusal) -> Status {
         Ok(RefusalKind::Missing) => Status::not_found(refusal.message),
         Ok(RefusalKind::Exists) => Status::already_exists(refusal.message),
         Ok(RefusalKind::Overtaken) => Status::aborted(refusal.message),
-        Ok(RefusalKind::Fenced) => Status::unavailable(refusal.message),
+        Ok(RefusalKind::Fenced) => refusal::not_yet(refusal.message),
         Ok(RefusalKind::Invalid) | Err(_) => Status::invalid_argument(refusal.message),
     }
 }
 
 pub(crate) fn membership(error: MembershipError) -> Status {
     match error {
-        MembershipError::NotLeader(_) => Status::unavailable(error.to_string()),
-        MembershipError::Busy => Status::aborted(error.to_string()),
+        MembershipError::NotLeader(_) | MembershipError::Busy => {
+            refusal::not_yet(error.to_string())
+        }
         MembershipError::Refused(_) => Status::failed_precondition(error.to_string()),
         MembershipError::Unknown(_) => Status::unknown(error.to_string()),
     }

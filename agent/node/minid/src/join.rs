@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use api::retry::{self, is_outcome_unknown};
 use api::v1::authority_client::AuthorityClient;
 use api::v1::{GetRootsRequest, IssueReply, IssueRequest, JoinPath, JoinRequest};
 use identity::{
@@ -176,30 +177,20 @@ async fn keep_asking(
     request: &IssueRequest,
     nonce: Option<Nonce>,
 ) -> Result<(IssueReply, TrustBundle), Status> {
-    let deadline = tokio::time::Instant::now() + TOTAL_TIMEOUT;
-    loop {
-        let reasons = match try_managers(token, addresses, request, nonce).await? {
-            Ok(issued) => return Ok(issued),
-            Err(reasons) => reasons,
-        };
-        if tokio::time::Instant::now() > deadline {
-            return Err(Status::unavailable(format!(
-                "no manager accepted this node: {}; if the managers have a firewall, open their port on each, for example with `ufw allow 2377/tcp`",
-                reasons.join("; ")
-            )));
-        }
-        tokio::time::sleep(RETRY_INTERVAL).await;
-    }
+    retry::repeat(TOTAL_TIMEOUT, is_outcome_unknown, || {
+        try_managers(token, addresses, request, nonce)
+    })
+    .await
 }
 
-/// Asks one manager after the other. Returns the errors if none can be reached, or the first
-/// refusal.
+/// Asks one manager after the other. Fails with the first refusal, or with `UNAVAILABLE` if none
+/// can be reached.
 async fn try_managers(
     token: &JoinToken,
     addresses: &[String],
     request: &IssueRequest,
     nonce: Option<Nonce>,
-) -> Result<Result<(IssueReply, TrustBundle), Vec<String>>, Status> {
+) -> Result<(IssueReply, TrustBundle), Status> {
     let mut reasons = Vec::new();
     let mut tried = BTreeSet::new();
     for address in addresses {
@@ -212,8 +203,8 @@ async fn try_managers(
             ..request.clone()
         };
         match tokio::time::timeout(REQUEST_TIMEOUT, request_from(token, address, &request)).await {
-            Ok(Ok(issued)) => return Ok(Ok(issued)),
-            Ok(Err(status)) if status.code() == tonic::Code::Unavailable => {
+            Ok(Ok(issued)) => return Ok(issued),
+            Ok(Err(status)) if is_outcome_unknown(&status) => {
                 reasons.push(format!("{address}: {}", status.message()))
             }
             Ok(Err(status)) => return Err(status),
@@ -223,7 +214,11 @@ async fn try_managers(
             )),
         }
     }
-    Ok(Err(reasons))
+
+    Err(Status::unavailable(format!(
+        "no manager accepted this node: {}; if the managers have a firewall, open their port on each, for example with `ufw allow 2377/tcp`",
+        reasons.join("; ")
+    )))
 }
 
 async fn request_from(

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use api::refusal::{self, Reason};
+use api::retry::{self, is_outcome_unknown};
 use api::v1::dispatcher_client::DispatcherClient;
 use api::v1::membership_client::MembershipClient;
 use api::v1::{HeartbeatRequest, JoinGroupRequest, SessionMessage};
@@ -424,36 +425,23 @@ pub(crate) async fn join_group(
         raft_id: manager.raft_id(),
         address: state.advertise.clone(),
     };
-    let deadline = tokio::time::Instant::now() + JOIN_TIMEOUT;
-    let mut turn = 0;
-    loop {
-        let others: Vec<&String> = managers
-            .iter()
-            .filter(|address| **address != state.advertise)
-            .collect();
-        let Some(address) = others.get(turn % others.len().max(1)) else {
-            return Err(Status::failed_precondition(
-                "no manager is known that could take this one in",
-            ));
-        };
-        turn += 1;
-        let status = match MembershipClient::new(member.channel(address))
-            .join(request.clone())
-            .await
-            .map_err(with_cause)
-        {
-            Ok(reply) => return Ok(reply.into_inner().voters),
-            Err(status) => status,
-        };
-        let again = matches!(
-            status.code(),
-            Code::Unavailable | Code::Aborted | Code::Unknown
-        );
-        if !again || tokio::time::Instant::now() > deadline {
-            return Err(status);
+
+    let others: Vec<&String> = managers
+        .iter()
+        .filter(|address| **address != state.advertise)
+        .collect();
+    let mut others = others.iter().cycle();
+    let joined = retry::repeat(JOIN_TIMEOUT, is_outcome_unknown, || {
+        let channel = others.next().map(|address| member.channel(address));
+        let request = request.clone();
+        async move {
+            let channel = channel.ok_or_else(|| {
+                Status::failed_precondition("no manager is known that could take this one in")
+            })?;
+            MembershipClient::new(channel).join(request).await
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    });
+    Ok(joined.await.map_err(with_cause)?.into_inner().voters)
 }
 
 /// Chooses addresses for a worker that becomes a manager and has none yet.

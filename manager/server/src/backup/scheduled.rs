@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use api::refusal;
 use api::v1::{ListClusterBackupsReply, ScheduleClusterBackupsRequest};
 use diagnosis::{Advice, Kind, Problem, Subject};
 use model::periodic::PeriodicJob;
@@ -261,7 +262,7 @@ fn scheduled(view: &View) -> Option<&ClusterBackups> {
 
 fn cluster(view: &View) -> Result<&Cluster, Status> {
     let cluster = view.cluster().map(AsRef::as_ref);
-    cluster.ok_or_else(|| Status::unavailable("the cluster is still being created"))
+    cluster.ok_or_else(|| refusal::not_yet("the cluster is still being created"))
 }
 
 fn settings(cluster: &Cluster) -> Result<&ClusterBackups, Status> {

@@ -136,7 +136,7 @@ impl Authority {
 
 fn cluster(view: &View) -> Result<&Cluster, Status> {
     let cluster = view.cluster().map(AsRef::as_ref);
-    cluster.ok_or_else(|| Status::unavailable("this manager has not caught up yet"))
+    cluster.ok_or_else(|| refusal::not_yet("this manager has not caught up yet"))
 }
 
 fn known(view: &View, id: &str) -> Result<Node, Status> {

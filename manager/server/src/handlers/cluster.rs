@@ -1,5 +1,6 @@
 //! What people ask of the cluster as a whole.
 
+use api::refusal;
 use api::v1::{ClusterView, JoinTokensReply, UnlockKeyReply, UpdateClusterRequest};
 use identity::{JoinToken, RootCa, TrustBundle, UnlockKey};
 use ipnet::IpNet;
@@ -178,7 +179,7 @@ pub(crate) fn show(view: &View) -> Result<ClusterView, Status> {
 
 pub(super) fn cluster(view: &View) -> Result<&std::sync::Arc<Cluster>, Status> {
     view.cluster()
-        .ok_or_else(|| Status::unavailable("this manager has not caught up yet"))
+        .ok_or_else(|| refusal::not_yet("this manager has not caught up yet"))
 }
 
 /// Refuses address pools in which the nodes' hosts leave no range free: INVALID_ARGUMENT.

@@ -139,7 +139,7 @@ impl Service for Images {
         () = session.ended() => return Err(no_session()),
         }
         let current = retention(self.0.read().await?).map(Response::new);
-        current.ok_or_else(|| Status::unavailable("the cluster is still being created"))
+        current.ok_or_else(|| refusal::not_yet("the cluster is still being created"))
     }
 
     async fn find_image_uses(&self, request: Request<ImageNames>) -> Answer<ImageUses> {
@@ -276,5 +276,5 @@ fn check_access(view: &View, node: &Node, image: &str) -> Result<(), Status> {
 }
 
 fn no_session() -> Status {
-    Status::unavailable("this node has no session with the leader")
+    refusal::not_yet("this node has no session with the leader")
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use api::refusal;
 use api::v1::StorageReport;
 use model::http::Site;
 use model::{Availability, Node, ServiceSpec, StackSpec};
@@ -117,7 +118,7 @@ pub(super) async fn refresh(manager: &Manager, paths: Vec<String>) -> Result<(),
             return Ok(());
         };
         let name = &node.description.hostname;
-        return Err(Status::unavailable(format!(
+        return Err(refusal::not_yet(format!(
             "node {name} has not reported its volumes and directories, and may have the data; see the log of its minid, or go on without it after `minictl node update --availability pause {name}`"
         )));
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use api::refusal;
 use model::http::Site;
 use model::site::Issuer;
 use model::{Cluster, SiteCertificate};
@@ -46,7 +47,7 @@ pub(crate) fn state(view: &View) -> acme::State {
 /// Returns a copy of the cluster's object.
 pub(crate) fn cluster(view: &View) -> Result<Cluster, Status> {
     let cluster = view.cluster().map(|cluster| Cluster::clone(cluster));
-    cluster.ok_or_else(|| Status::unavailable("this manager has not caught up yet"))
+    cluster.ok_or_else(|| refusal::not_yet("this manager has not caught up yet"))
 }
 
 /// Waits until the nodes serve a version of the store.

@@ -1,5 +1,6 @@
 //! How a leading manager reads and changes the cluster's state.
 
+use api::refusal;
 use consensus::ReadError;
 use orchestrator::exposure;
 use store::transaction::RefusalKind;
@@ -22,7 +23,7 @@ impl Manager {
             .read_barrier()
             .await
             .map_err(|error| match error {
-                ReadError::NoQuorum => Status::unavailable(self.leaderless()),
+                ReadError::NoQuorum => refusal::not_yet(self.leaderless()),
                 other => failure::read(other),
             })?;
         Ok(self.0.replica.view())

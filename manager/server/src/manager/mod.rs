@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use api::refusal;
 use consensus::{Consensus, Member, Setup, StartError, Timings};
 use identity::DataKey;
 use model::volume::StoredAttempt;
@@ -399,7 +400,7 @@ impl Manager {
                     return if self.has_quorum() {
                         Ok(Leader::This)
                     } else {
-                        Err(Status::unavailable(self.leaderless()))
+                        Err(refusal::not_yet(self.leaderless()))
                     };
                 }
             } else if let Some(id) = now.leader.filter(|_| !forwarded)
@@ -420,10 +421,10 @@ impl Manager {
             };
             tokio::select! {
                 changed = leadership.changed() => if changed.is_err() {
-                    return Err(Status::unavailable("this manager is stopping"));
+                    return Err(refusal::not_yet("this manager is stopping"));
                 },
                 _ = ready.changed() => {}
-                () = tokio::time::sleep_until(started + max_wait) => return Err(Status::unavailable(self.leaderless())),
+                () = tokio::time::sleep_until(started + max_wait) => return Err(refusal::not_yet(self.leaderless())),
             }
         }
     }

@@ -125,7 +125,7 @@ impl Distribution {
 
     pub(super) fn link(&self) -> Result<Link, Status> {
         let link = self.link.borrow().clone();
-        link.ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))
+        link.ok_or_else(|| api::refusal::not_yet("this node has not reached a manager yet"))
     }
 
     /// Begins an offer without blobs.

@@ -1,10 +1,10 @@
 //! Receives an image that is pushed to this manager's host, and adds it to the cluster.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use api::metadata::PushCheck;
-use api::retry::is_outcome_unknown;
+use api::retry::{self, is_outcome_unknown};
 use api::v1::image_upload_server::{ImageUpload, ImageUploadServer};
 use api::v1::{Layers, UploadReply, UploadRequest};
 use engine::{Digest, Engine, Reference};
@@ -16,7 +16,6 @@ use super::state::{Distribution, store_failed};
 
 /// How long a push waits for this node to find the leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
-const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Distribution {
     /// The service behind `minictl push --cluster`. The manager that serves it checks who calls.
@@ -47,20 +46,15 @@ impl Distribution {
     /// Tells the leader about an image. Right after an election, this node's session may still be
     /// that with the former leader, so it tries again for a while.
     async fn add_to_cluster(&self, image: ClusterImage) -> Result<(), Status> {
-        let began = Instant::now();
-        loop {
-            let added = async { self.link()?.leader.add_image(image.clone()).await };
-            match added.await {
-                Ok(_) => return Ok(()),
-                Err(status) if !is_outcome_unknown(&status) => return Err(status),
-                Err(status) if began.elapsed() > LEADER_TIMEOUT => {
-                    let why = status.message();
-                    return Err(Status::unavailable(format!(
-                        "the leader can't be reached: {why}; see `minictl cluster status`, and push again"
-                    )));
-                }
-                Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
-            }
+        let added = retry::repeat(LEADER_TIMEOUT, is_outcome_unknown, || async {
+            self.link()?.leader.add_image(image.clone()).await
+        });
+        match added.await {
+            Err(status) if is_outcome_unknown(&status) => Err(Status::unavailable(format!(
+                "the leader can't be reached: {}; see `minictl cluster status`, and push again",
+                status.message()
+            ))),
+            added => added.map(drop),
         }
     }
 }

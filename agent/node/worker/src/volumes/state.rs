@@ -97,7 +97,7 @@ impl Volumes {
 
     pub(super) fn link(&self) -> Result<Link, Status> {
         let link = self.link.borrow().clone();
-        link.ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))
+        link.ok_or_else(|| api::refusal::not_yet("this node has not reached a manager yet"))
     }
 
     pub(super) fn current_orders(&self) -> Arc<VolumeOrders> {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use api::refusal::{Reason, refuse};
+use api::refusal::{self, Reason, refuse};
 use api::v1::{DepartReply, DepartRequest, RemoveNodeRequest};
 use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Cluster, Node, NodeRole, NodeState, Revocation, Task};
@@ -143,7 +143,7 @@ pub(crate) fn unfinished(node: &Node) -> Option<Problem> {
 pub(crate) fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
     let cluster = view
         .cluster()
-        .ok_or_else(|| Status::unavailable("this manager has not caught up yet"))?;
+        .ok_or_else(|| refusal::not_yet("this manager has not caught up yet"))?;
     let mut cluster = Cluster::clone(cluster);
     // Its last certificate may expire before earlier ones.
     let until = now() + Duration::from_secs(cluster.longest_life());
