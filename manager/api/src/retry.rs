@@ -5,9 +5,13 @@
 
 use std::error::Error;
 use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use sys::error::root;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
@@ -15,7 +19,7 @@ use tonic::{Code, Request, Response, Status};
 use crate::refusal::is_not_yet;
 
 /// How long a request is retried if there is no leader. A manager waits as long for one itself.
-pub const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two attempts: the first, doubled each time up to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -88,6 +92,51 @@ where
     })
     .await
     .map(Response::into_inner)
+}
+
+/// The messages of one attempt of [`open`]. With a plain `BoxStream`, the compiler can't prove that
+/// the futures of callers are `Send`.
+pub struct Input<Q>(BoxStream<'static, Q>);
+
+impl<Q> Stream for Input<Q> {
+    type Item = Q;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Q>> {
+        self.0.poll_next_unpin(context)
+    }
+}
+
+/// Opens a stream whose first message starts a command, and repeats that while it has had no effect.
+/// The other messages are held back until the response begins, so that no attempt loses any.
+pub async fn open<Q, A, F>(
+    input: impl Stream<Item = Q> + Send + 'static,
+    call: impl Fn(Input<Q>) -> F,
+) -> Result<A, Status>
+where
+    Q: Clone + Send + 'static,
+    F: Future<Output = Result<A, Status>>,
+{
+    let mut input = Input(input.boxed());
+    let first = input.next().await;
+
+    let opening = repeat(RETRY_TIMEOUT, is_not_yet, || {
+        let (release, released) = oneshot::channel();
+        let response = call(first_and_rest(first.clone(), released));
+        async { Ok((response.await?, release)) }
+    });
+    let (response, release) = opening.await?;
+
+    // The command may have ended without reading its input.
+    let _ = release.send(input);
+    Ok(response)
+}
+
+fn first_and_rest<Q: Send + 'static>(
+    first: Option<Q>,
+    rest: oneshot::Receiver<Input<Q>>,
+) -> Input<Q> {
+    let rest = stream::once(rest).flat_map(stream::iter).flatten();
+    Input(stream::iter(first).chain(rest).boxed())
 }
 
 /// A client doesn't wait for a daemon that isn't running.

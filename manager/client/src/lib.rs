@@ -17,8 +17,9 @@ mod target;
 
 use std::time::Duration;
 
-use api::retry::{connection_error, message};
+use api::retry::{Input, connection_error, message};
 use tokio::runtime::Runtime;
+use tokio_stream::Stream;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
@@ -166,6 +167,18 @@ impl Connection {
             Some(_) => self.once(message, call).await,
             None => api::retry::call(&self.channel, &identity::new_id(), message, call).await,
         }
+    }
+
+    /// Opens a stream that starts a command. That is only repeated if it has had no effect.
+    async fn opened<Q: Clone + Send + 'static, A, F>(
+        &self,
+        input: impl Stream<Item = Q> + Send + 'static,
+        call: impl Fn(Channel, Request<Input<Q>>) -> F,
+    ) -> Result<A, Status>
+    where
+        F: Future<Output = Result<Response<A>, Status>>,
+    {
+        api::retry::open(input, |input| self.once(input, &call)).await
     }
 
     /// Sends a request that must not be repeated.

@@ -99,10 +99,6 @@ requests! {
     list_problems(v1::ListProblemsRequest) -> v1::ProblemList;
     get_alerting(v1::GetAlertingRequest) -> model::Alerting;
     update_alerting(model::Alerting) -> v1::UpdateAlertingReply;
-}
-
-requests! {
-    "Control", api::control, once:
     backup(v1::BackupRequest) -> Streaming<v1::BackupChunk>;
     logs(v1::LogsRequest) -> Streaming<v1::LogsReply>;
 }
@@ -136,7 +132,7 @@ impl Connection {
         &self,
         input: impl Stream<Item = v1::ExecInput> + Send + 'static,
     ) -> Result<Streaming<v1::ExecOutput>, Status> {
-        self.once(input, |channel, request| async move {
+        self.opened(input, |channel, request| async move {
             api::control(channel).exec(request).await
         })
         .await
@@ -147,7 +143,7 @@ impl Connection {
         &self,
         input: impl Stream<Item = v1::ExecInput> + Send + 'static,
     ) -> Result<Streaming<v1::ExecOutput>, Status> {
-        self.once(input, |channel, request| async move {
+        self.opened(input, |channel, request| async move {
             api::control(channel).run(request).await
         })
         .await
@@ -158,7 +154,7 @@ impl Connection {
         &self,
         input: impl Stream<Item = v1::ExecInput> + Send + 'static,
     ) -> Result<Streaming<v1::ExecOutput>, Status> {
-        self.once(input, |channel, request| async move {
+        self.opened(input, |channel, request| async move {
             api::control(channel).access_task(request).await
         })
         .await

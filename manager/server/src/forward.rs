@@ -1,12 +1,15 @@
 //! Forwards requests to the leader if this manager doesn't lead, and returns the replies.
 
 use std::convert::Infallible;
+use std::error::Error;
+use std::fmt::Display;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use api::metadata::{self, LocalUser};
+use api::refusal;
 use bytes::Bytes;
 use consensus::Member;
 use http::header::{DATE, InvalidHeaderValue};
@@ -15,7 +18,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use sys::error::root;
 use tonic::body::Body;
 use tonic::service::Routes;
-use tonic::{Code, Status};
+use tonic::{Code, ConnectError, Status};
 use tower::{Service, ServiceExt};
 use tracing::Instrument;
 
@@ -241,25 +244,41 @@ impl Gateway {
         if let Some(address) = &caller.address {
             headers.insert(metadata::CALLER_ADDRESS, header(address)?);
         }
-        let unreachable = |reason: String| {
-            Status::unavailable(format!("the leader {leader} can't be reached: {reason}"))
-        };
-        let lost = |error: tonic::transport::Error| unreachable(root(&error).to_string());
+
         let mut channel = self
             .manager
             .peers()
             .channel(leader)
-            .map_err(|error| unreachable(error.to_string()))?;
-        let channel = channel.ready().await.map_err(lost)?;
+            .map_err(|error| not_sent(leader, &error))?;
+        let channel = channel
+            .ready()
+            .await
+            .map_err(|error| not_sent(leader, root(&error)))?;
         tokio::select! {
-            answered = channel.call(request) => answered.map(|answered| answered.map(CompleteBody::wrap)).map_err(lost),
+            answered = channel.call(request) => match answered {
+                Ok(response) => Ok(response.map(CompleteBody::wrap)),
+                Err(error) if is_connect_error(&error) => Err(not_sent(leader, root(&error))),
+                Err(error) => Err(lost(leader, root(&error))),
+            },
             // A leader that is frozen or cut off would otherwise hold up the request until its
             // connection times out.
-            () = self.manager.succeeded(leader) => Err(unreachable(
-                "another manager leads now; it is unknown whether the request was carried out".to_owned(),
-            )),
+            () = self.manager.succeeded(leader) => Err(lost(leader, "another manager leads now")),
         }
     }
+}
+
+fn is_connect_error(error: &(dyn Error + 'static)) -> bool {
+    error.is::<ConnectError>() || error.source().is_some_and(is_connect_error)
+}
+
+fn not_sent(leader: &Member, reason: impl Display) -> Status {
+    refusal::not_yet(format!("the leader {leader} can't be reached: {reason}"))
+}
+
+fn lost(leader: &Member, reason: impl Display) -> Status {
+    Status::unavailable(format!(
+        "the leader {leader} can't be reached: {reason}; it is unknown whether the request was carried out"
+    ))
 }
 
 /// A header whose value changes each time. It is marked as sensitive, so that HPACK doesn't store

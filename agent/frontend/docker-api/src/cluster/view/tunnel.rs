@@ -48,11 +48,11 @@ pub(super) async fn send(
         ..ExecInput::default()
     };
     to_node.send(first).await.map_err(ApiError::internal)?;
-    let mut control = api::control(managers.channel.clone());
-    let mut from_node = control
-        .dial_docker(ReceiverStream::new(input))
-        .await?
-        .into_inner();
+    let dialling = api::retry::open(ReceiverStream::new(input), |input| {
+        let mut control = api::control(managers.channel.clone());
+        async move { control.dial_docker(input).await }
+    });
+    let mut from_node = dialling.await?.into_inner();
     // The first message says that the node has connected to its socket.
     if let Err(status) = from_node.message().await {
         return Err(bad_gateway(format!("node {node}: {}", status.message())));
