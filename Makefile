@@ -338,10 +338,12 @@ endif
 SEEDS ?= 0..6000
 
 soak: build-packages
-	$(CARGO) build --release --package simulation --bin soak --package world --bin chaos
+	$(CARGO) build --release --package simulation --bin soak --package world --bin chaos \
+	    --package cluster-sim --bin races
 	@status=0; \
 	$(TARGET_DIR)/release/soak --seeds $(SEEDS) || status=1; \
 	$(TARGET_DIR)/release/chaos --seeds $(SEEDS) || status=1; \
+	$(TARGET_DIR)/release/races --seeds $(SEEDS) || status=1; \
 	PROPTEST_CASES=$(or $(CASES),20000) $(CARGO) test --release --quiet --package world || status=1; exit $$status
 
 # One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly

@@ -19,7 +19,7 @@ use tests::images::repository;
 testkit::module_settings!(tier = quick, isolation = none);
 
 /// Crates that may contain `unsafe` code.
-const MAY_BE_UNSAFE: &[&str] = &["sys", "runtime", "tests", "bench"];
+const MAY_BE_UNSAFE: &[&str] = &["sys", "runtime", "tests", "bench", "cluster-sim"];
 
 /// The maximum number of lines in a file.
 const LONGEST_FILE: usize = 600;

@@ -1,10 +1,5 @@
-//! Daemons as real processes on loopback, asked over their sockets.
+//! Daemons as real processes on loopback, asked over their sockets. Tests that need no real process
+//! are in `tests/sim/cluster`.
 
-mod claims;
 mod daemons;
-mod life;
 mod metrics;
-mod recovery;
-mod renewal;
-mod root;
-mod strangers;

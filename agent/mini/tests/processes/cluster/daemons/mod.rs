@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use api::v1::control_client::ControlClient;
 use api::v1::host_client::HostClient;
 use api::v1::*;
-use model::{ClusterSpec, ConfigSpec, Node, NodeSpec, NodeState};
+use model::{ClusterSpec, Node, NodeState};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
@@ -61,7 +61,7 @@ impl Daemons {
         format!("127.0.0.1:{}", self.metrics[name])
     }
 
-    /// Starts a daemon, for the first time or again.
+    /// Starts a daemon.
     pub(crate) fn start(&mut self, name: &str) {
         for ports in [&mut self.ports, &mut self.metrics] {
             ports.entry(name.to_owned()).or_insert_with(free_port);
@@ -94,25 +94,6 @@ impl Daemons {
         }
     }
 
-    /// Kills a daemon as a power cut would.
-    pub(crate) fn kill(&mut self, name: &str) {
-        let mut child = self.running.remove(name).expect("it runs");
-        child.kill().expect("killed");
-        child.wait().expect("reaped");
-    }
-
-    /// The daemon's saved node state.
-    pub(crate) fn state(&self, name: &str) -> serde_json::Value {
-        let kept = std::fs::read(self.home(name).join("data/cluster/state.json"));
-        serde_json::from_slice(&kept.expect("a state")).expect("JSON")
-    }
-
-    /// The boot ID of a daemon's host. With another one, a test would be turned away as its clone.
-    pub(crate) fn boot_id(&self, name: &str) -> u64 {
-        let text = std::fs::read_to_string(self.home(name).join("run/boot-id"));
-        text.expect("a boot ID").parse().expect("a number")
-    }
-
     pub(crate) fn log(&self, name: &str) -> String {
         std::fs::read_to_string(self.home(name).join("log")).unwrap_or_default()
     }
@@ -132,30 +113,6 @@ impl Daemons {
 
     pub(crate) fn control(&self, name: &str) -> ControlClient<Channel> {
         ControlClient::new(api::connect::unix(&self.socket(name)))
-    }
-
-    /// A channel to `manager` with the certificate of the node `name`.
-    pub(crate) fn as_node(&self, name: &str, manager: &str) -> Channel {
-        let vault = identity::Vault::at(self.home(name).join("data/cluster/node.json"));
-        let held = vault
-            .load()
-            .expect("a vault")
-            .expect("an identity")
-            .expect("open");
-        let config = identity::client_config(&held.credential).expect("a client");
-        api::connect::tls(
-            &self.address(manager),
-            move || config.clone(),
-            identity::server_name(),
-        )
-    }
-
-    pub(crate) async fn host(&self, name: &str) -> HostReply {
-        self.host_client(name)
-            .get_host(GetHostRequest {})
-            .await
-            .expect("a host")
-            .into_inner()
     }
 
     pub(crate) async fn init(&self, name: &str, spec: ClusterSpec) -> InitReply {
@@ -234,90 +191,6 @@ impl Daemons {
                 self.logs()
             );
         }
-    }
-
-    pub(crate) async fn voters(&self, name: &str) -> usize {
-        let status = self.control(name).get_status(GetStatusRequest {}).await;
-        status.map_or(0, |status| {
-            status
-                .get_ref()
-                .managers
-                .iter()
-                .filter(|manager| manager.voter)
-                .count()
-        })
-    }
-
-    pub(crate) async fn spec(&self, name: &str, node: &str) -> NodeSpec {
-        let nodes = self.nodes(name).await;
-        nodes
-            .into_iter()
-            .find(|known| known.id == node)
-            .expect("a node")
-            .spec
-    }
-
-    pub(crate) async fn update(
-        &self,
-        name: &str,
-        node: &str,
-        spec: NodeSpec,
-    ) -> Result<(), Status> {
-        let asked = UpdateNodeRequest {
-            node: node.to_owned(),
-            version: 0,
-            spec: Some(spec),
-            approve: false,
-        };
-        self.control(name).update_node(asked).await.map(drop)
-    }
-
-    pub(crate) async fn config(&self, name: &str, config: &str) -> Result<(), Status> {
-        let spec = ConfigSpec {
-            name: config.to_owned(),
-            data: "data".into(),
-            ..ConfigSpec::default()
-        };
-        self.control(name)
-            .create_config(CreateConfigRequest { spec: Some(spec) })
-            .await
-            .map(drop)
-    }
-
-    pub(crate) async fn backup(&self, name: &str) -> Vec<u8> {
-        let mut stream = self
-            .control(name)
-            .backup(BackupRequest {})
-            .await
-            .expect("a backup")
-            .into_inner();
-        let mut bytes = Vec::new();
-        while let Some(chunk) = stream.message().await.expect("a chunk") {
-            bytes.extend_from_slice(&chunk.data);
-        }
-        bytes
-    }
-
-    pub(crate) async fn restore(&self, name: &str, backup: &[u8]) -> Result<RestoreReply, Status> {
-        let advertise_address = self.address(name);
-        let listen_address = self.address(name);
-        let init = InitRequest {
-            advertise_address,
-            listen_address,
-            ..InitRequest::default()
-        };
-        let mut messages = vec![RestoreRequest {
-            init: Some(init),
-            ..RestoreRequest::default()
-        }];
-        messages.extend(backup.chunks(1000).map(|chunk| RestoreRequest {
-            data: chunk.to_vec().into(),
-            ..RestoreRequest::default()
-        }));
-        self.host_client(name)
-            .restore(tokio_stream::iter(messages))
-            .await
-            .map(Response::into_inner)
     }
 
     /// Waits for a condition; prints all logs on a timeout.

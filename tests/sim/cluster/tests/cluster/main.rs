@@ -1,0 +1,9 @@
+//! Tests of clusters that need no kernel.
+
+mod claims;
+mod life;
+mod races;
+mod recovery;
+mod renewal;
+mod root;
+mod strangers;
