@@ -14,6 +14,7 @@ use store::Change;
 use tonic::{Code, Request, Response, Status};
 
 use super::request::{caller, request_id};
+use crate::dispatcher::publish_cluster_info;
 use crate::failure;
 use crate::manager::Manager;
 
@@ -116,6 +117,8 @@ impl Service for Membership {
             .promote(BTreeSet::from([raft_id]))
             .await
             .map_err(failure::membership)?;
+        // If this leader were lost now, nodes that know no other manager would be stranded.
+        publish_cluster_info(&self.0, &self.0.replica().view());
         tracing::info!(
             node = node_id,
             raft_id,
