@@ -204,6 +204,13 @@ impl Sessions {
         session.id.as_ref().map(|_| session.streams.clone())
     }
 
+    /// Returns whether a node is expected to register, and still has time for that.
+    pub(crate) fn awaits(&self, node: &str) -> bool {
+        self.nodes
+            .get(node)
+            .is_some_and(|session| session.id.is_none())
+    }
+
     /// The streams of all sessions.
     pub(crate) fn all_streams(&self) -> Vec<Arc<SessionStreams>> {
         let there = self.nodes.values().filter(|session| session.id.is_some());

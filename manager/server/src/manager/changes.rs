@@ -1,5 +1,7 @@
 //! How a leading manager reads and changes the cluster's state.
 
+use std::time::Duration;
+
 use api::refusal;
 use consensus::ReadError;
 use orchestrator::exposure;
@@ -13,6 +15,8 @@ use crate::{actor, failure};
 
 /// How often to retry a change that was overtaken by another.
 const ATTEMPTS: usize = 10;
+/// How often to check whether a node has registered.
+const SESSION_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Manager {
     /// Returns a view that includes everything that any manager has acknowledged before this call.
@@ -27,6 +31,25 @@ impl Manager {
                 other => failure::read(other),
             })?;
         Ok(self.0.replica.view())
+    }
+
+    /// Waits until a node has found this leader, or is known to be lost. Right after an election, a
+    /// missing session says nothing about a node.
+    ///
+    /// # Errors
+    /// "Not yet" if this manager stops leading meanwhile.
+    pub(crate) async fn await_session(&self, node_id: &str) -> Result<(), Status> {
+        let mut view = self.0.replica.view();
+        while self.sessions().awaits(node_id)
+            && view
+                .nodes()
+                .get(node_id)
+                .is_some_and(|node| node.status.gets_traffic())
+        {
+            tokio::time::sleep(SESSION_INTERVAL).await;
+            view = self.read().await?;
+        }
+        Ok(())
     }
 
     /// Changes the state. `build` computes the changes from the current view, and is called again

@@ -41,6 +41,8 @@ pub(crate) async fn exec(
     }
     let view = manager.read().await?;
     let task = running_task(&view, &spec.task)?;
+    manager.await_session(&task.node_id).await?;
+
     let what = node_request::What::Exec(NodeExecRequest {
         task_id: task.id.clone(),
         spec: Some(ExecSpec {
@@ -63,6 +65,7 @@ pub(crate) async fn access_task(
     let what =
         what.ok_or_else(|| Status::invalid_argument("the first message asks for nothing"))?;
     let task = running_task(&manager.read().await?, &task)?;
+    manager.await_session(&task.node_id).await?;
     access(manager, &task, what, sent)
 }
 
@@ -91,6 +94,7 @@ pub(crate) async fn dial_docker(
     let first = sent.next().await.transpose()?.unwrap_or_default();
     let view = manager.read().await?;
     let node = find::find_node(&view, &first.node)?;
+    manager.await_session(&node.id).await?;
     connect(
         manager,
         node,

@@ -42,6 +42,13 @@ pub(crate) async fn logs(
 ) -> Result<impl Stream<Item = Result<LogsReply, Status>> + Send + use<>, Status> {
     let view = manager.read().await?;
     let target = target(&view, &request)?;
+    // A log that is followed picks up its nodes as they register.
+    if !request.follow {
+        for task in target.tasks(&view) {
+            manager.await_session(&task.node_id).await?;
+        }
+    }
+
     let (tx, rx) = mpsc::channel(16);
     let max_wait = request.follow.then_some(MERGE_DELAY);
     let collector = Collector {
