@@ -168,9 +168,13 @@ impl SessionStreams {
         (Some(message), is_less)
     }
 
-    /// Gives the node a node request.
+    /// Gives the node a node request, unless that is already waiting to be sent.
     pub(crate) fn send(&self, node_request: NodeRequest) {
-        self.node_requests().push_back(node_request);
+        let mut waiting = self.node_requests();
+        if waiting.iter().all(|other| other.id != node_request.id) {
+            waiting.push_back(node_request);
+        }
+        drop(waiting);
         self.wake_assignments();
     }
 

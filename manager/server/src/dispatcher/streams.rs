@@ -85,6 +85,7 @@ pub(crate) async fn send_assignments(
     tx: mpsc::Sender<Result<AssignmentsMessage, Status>>,
 ) {
     let stream = streams.begin_stream();
+    manager.node_requests().resend(&streams);
     let mut due = Instant::now();
     loop {
         // What comes meanwhile goes with the next message.

@@ -30,6 +30,9 @@ pub(crate) struct NodeRequests {
 /// A node request, and the caller's ends.
 struct Open {
     node_id: String,
+    request: NodeRequest,
+    /// The session in which it was given.
+    streams: Arc<SessionStreams>,
     /// The caller's ends of the channels; `None` when the node has called back.
     ends: Option<CallerChannels>,
 }
@@ -77,19 +80,32 @@ impl NodeRequests {
         ends: CallerChannels,
     ) -> NodeRequestHandle {
         let id = identity::new_id();
+        let request = NodeRequest {
+            id: id.clone(),
+            what: Some(what),
+        };
         let open = Open {
+            request: request.clone(),
+            streams: streams.clone(),
             node_id: node_id.to_owned(),
             ends: Some(ends),
         };
         self.open().insert(id.clone(), open);
-        streams.send(NodeRequest {
-            id: id.clone(),
-            what: Some(what),
-        });
+        streams.send(request);
         NodeRequestHandle {
             id,
             streams,
             node_requests: self.clone(),
+        }
+    }
+
+    /// Sends the requests of a session again for which the node has not called back. It drops them when
+    /// it replaces its stream of assignments, as it does after each renewal of its certificate.
+    pub(crate) fn resend(&self, streams: &Arc<SessionStreams>) {
+        for open in self.open().values() {
+            if open.ends.is_some() && Arc::ptr_eq(&open.streams, streams) {
+                streams.send(open.request.clone());
+            }
         }
     }
 
