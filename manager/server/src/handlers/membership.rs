@@ -14,6 +14,7 @@ use store::Change;
 use tonic::{Code, Request, Response, Status};
 
 use super::request::{caller, request_id};
+use super::while_leading::deposed;
 use crate::dispatcher::publish_cluster_info;
 use crate::failure;
 use crate::manager::Manager;
@@ -32,6 +33,30 @@ pub(crate) struct Membership(pub(crate) Manager);
 #[tonic::async_trait]
 impl Service for Membership {
     async fn join(
+        &self,
+        request: Request<JoinGroupRequest>,
+    ) -> Result<Response<JoinGroupReply>, Status> {
+        // A former leader would wait in vain for the new manager to catch up with it.
+        tokio::select! {
+            biased;
+            joined = self.admit(request) => joined,
+            status = deposed(&self.0) => Err(status),
+        }
+    }
+
+    async fn leave(
+        &self,
+        request: Request<LeaveGroupRequest>,
+    ) -> Result<Response<LeaveGroupReply>, Status> {
+        let node_id = caller(&request)?.node_id()?.to_owned();
+        self.demote(&node_id, None).await?;
+        Ok(Response::new(LeaveGroupReply {}))
+    }
+}
+
+impl Membership {
+    /// Adds a manager to the group, or notes its new address.
+    async fn admit(
         &self,
         request: Request<JoinGroupRequest>,
     ) -> Result<Response<JoinGroupReply>, Status> {
@@ -129,17 +154,6 @@ impl Service for Membership {
         Ok(Response::new(JoinGroupReply { voters }))
     }
 
-    async fn leave(
-        &self,
-        request: Request<LeaveGroupRequest>,
-    ) -> Result<Response<LeaveGroupReply>, Status> {
-        let node_id = caller(&request)?.node_id()?.to_owned();
-        self.demote(&node_id, None).await?;
-        Ok(Response::new(LeaveGroupReply {}))
-    }
-}
-
-impl Membership {
     /// Makes a node a worker, and removes it from the group. `message` tells people why.
     async fn demote(&self, node_id: &str, message: Option<&str>) -> Result<(), Status> {
         self.0

@@ -1,4 +1,4 @@
-//! Streams that only the leader can feed.
+//! Work and streams that end with the term of the leader.
 
 use futures_util::{Stream, StreamExt, stream};
 use tonic::Status;
@@ -11,19 +11,24 @@ pub(super) fn while_leading<T, S: Stream<Item = Result<T, Status>>>(
     manager: &Manager,
     items: S,
 ) -> impl Stream<Item = Result<T, Status>> + use<T, S> {
-    let mut leadership = manager.consensus().leadership();
-    let term = leadership.borrow().term;
-    let deposed = async move {
-        let changed = leadership.wait_for(|now| !now.is_self || now.term != term);
-        drop(changed.await);
-    };
-    let state = Some((Box::pin(items), Box::pin(deposed)));
+    let state = Some((Box::pin(items), Box::pin(deposed(manager))));
     stream::unfold(state, |state| async move {
         let (mut items, mut deposed) = state?;
         tokio::select! {
             biased;
-            () = &mut deposed => Some((Err(Status::unavailable("the leader has changed")), None)),
+            status = &mut deposed => Some((Err(status), None)),
             item = items.next() => Some((item?, Some((items, deposed)))),
         }
     })
+}
+
+/// Returns the status for the caller when this manager no longer leads in the current term.
+pub(super) fn deposed(manager: &Manager) -> impl Future<Output = Status> + use<> {
+    let mut leadership = manager.consensus().leadership();
+    let term = leadership.borrow().term;
+    async move {
+        let changed = leadership.wait_for(|now| !now.is_self || now.term != term);
+        drop(changed.await);
+        Status::unavailable("the leader has changed")
+    }
 }
