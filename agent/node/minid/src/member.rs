@@ -137,6 +137,20 @@ impl Member {
         self.0.manager.borrow().clone()
     }
 
+    /// Returns the addresses of the managers. A manager may know some that no session has told of yet.
+    pub(crate) fn manager_addresses(&self) -> Vec<String> {
+        let of_group = self
+            .manager()
+            .map(|manager| server::manager_addresses(&manager.status()));
+        let mut addresses = of_group.unwrap_or_default();
+        for saved in self.state().managers {
+            if !addresses.contains(&saved) {
+                addresses.push(saved);
+            }
+        }
+        addresses
+    }
+
     /// Watches the running manager.
     pub(crate) fn watch_manager(&self) -> watch::Receiver<Option<Manager>> {
         self.0.manager.subscribe()

@@ -117,7 +117,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
 /// The last known managers. If none of them answers, their addresses may have changed: then also
 /// other nodes, because one of them may be a manager. Its certificate proves that.
 fn candidates(member: &Member, is_lost: bool) -> Vec<String> {
-    let mut managers = member.state().managers;
+    let mut managers = member.manager_addresses();
     if is_lost {
         let port = managers
             .first()

@@ -1,11 +1,13 @@
 //! How this host leaves its cluster.
 
+use api::refusal::{is_not_yet, not_yet};
+use api::retry::{self, is_outcome_unknown};
 use api::v1::dispatcher_client::DispatcherClient;
 use api::v1::membership_client::MembershipClient;
 use api::v1::*;
 use std::time::Duration;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 use super::Host;
 use crate::daemon::Phase;
@@ -179,16 +181,15 @@ async fn leave_group(member: &Member) {
         return;
     }
     manager.hand_over(ANSWER_TIMEOUT).await;
-    for address in server::manager_addresses(&manager.status()) {
-        if address == member.state().advertise {
-            continue;
-        }
-        let mut manager = MembershipClient::new(member.channel(&address));
-        let left = tokio::time::timeout(ANSWER_TIMEOUT, manager.leave(LeaveGroupRequest {})).await;
-        if matches!(left, Ok(Ok(_))) {
-            return;
-        }
+    let left = call_managers(member, |channel| async {
+        MembershipClient::new(channel)
+            .leave(LeaveGroupRequest {})
+            .await
+    });
+    if matches!(left.await, Some(Ok(_))) {
+        return;
     }
+
     tracing::warn!(
         "no manager noted that this one leaves: remove it there with `minictl node demote` and `minictl node rm`"
     );
@@ -215,8 +216,7 @@ pub(super) async fn report_departure(member: &Member, goodbye: GoodbyeRequest) {
     }
 }
 
-/// Calls the managers in turn until one succeeds. Returns the last refusal if all refuse, and
-/// nothing if none answers.
+/// Sends a request to the dispatcher, with [`call_managers`].
 pub(super) async fn call<A, F>(
     member: &Member,
     request: impl Fn(DispatcherClient<Channel>) -> F,
@@ -224,8 +224,33 @@ pub(super) async fn call<A, F>(
 where
     F: Future<Output = Result<A, Status>>,
 {
+    call_managers(member, |channel| request(DispatcherClient::new(channel))).await
+}
+
+/// Sends an idempotent request to the managers, and waits for an election if they have one. Returns
+/// the last refusal if all refuse, and nothing if none answers.
+async fn call_managers<A, F>(
+    member: &Member,
+    request: impl Fn(Channel) -> F,
+) -> Option<Result<A, Status>>
+where
+    F: Future<Output = Result<A, Status>>,
+{
+    let response = retry::repeat(ANSWER_TIMEOUT, is_not_yet, || call_each(member, &request));
+    match response.await {
+        Err(status) if is_outcome_unknown(&status) => None,
+        response => Some(response),
+    }
+}
+
+/// Calls the managers in turn until one succeeds.
+async fn call_each<A, F>(member: &Member, request: impl Fn(Channel) -> F) -> Result<A, Status>
+where
+    F: Future<Output = Result<A, Status>>,
+{
+    let mut failure = Status::unavailable("no manager can be reached");
     let mut refused = None;
-    for address in member.state().managers {
+    for address in member.manager_addresses() {
         // Prefer other managers: the local one may be stopping.
         let is_own = address == member.state().advertise;
         if is_own
@@ -235,15 +260,13 @@ where
         {
             continue;
         }
-        let managers = DispatcherClient::new(member.channel(&address));
-        match tokio::time::timeout(ANSWER_TIMEOUT, request(managers)).await {
-            Ok(Ok(answer)) => return Some(Ok(answer)),
-            Ok(Err(status)) if is_answer(&status) && status.code() != Code::Unavailable => {
-                refused = Some(Err(status));
-            }
-            // It has no leader, is not reached, or takes too long.
-            Ok(Err(_)) | Err(_) => {}
+        match tokio::time::timeout(ANSWER_TIMEOUT, request(member.channel(&address))).await {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(status)) if !is_answer(&status) => {}
+            Ok(Err(status)) if is_outcome_unknown(&status) => failure = not_yet(status.message()),
+            Ok(Err(status)) => refused = Some(status),
+            Err(_) => {}
         }
     }
-    refused
+    Err(refused.unwrap_or(failure))
 }
