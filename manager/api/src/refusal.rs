@@ -21,8 +21,8 @@ pub fn reason(status: &Status) -> Reason {
     details.map_or(Reason::Unspecified, |details| details.reason())
 }
 
-/// Refuses a request that has met an election, a start or a change of the managers. It must have had
-/// no effect, because [`retry`](crate::retry) sends it again even if it is not idempotent.
+/// Refuses a request that has met an election, a start or a change of the managers. It must have
+/// had no effect, because [`retry`](crate::retry) sends it again even if it is not idempotent.
 pub fn not_yet(message: impl Into<String>) -> Status {
     refuse(Code::Unavailable, Reason::NotYet, message)
 }

@@ -1,7 +1,7 @@
 //! The one place where requests wait for an election, a start or a change of the managers.
 //!
-//! Any request can be repeated after [`not_yet`](crate::refusal::not_yet). An idempotent one can also
-//! be repeated while its outcome is unknown.
+//! Any request can be repeated after [`not_yet`](crate::refusal::not_yet). An idempotent one can
+//! also be repeated while its outcome is unknown.
 
 use std::error::Error;
 use std::io;
@@ -106,8 +106,9 @@ impl<Q> Stream for Input<Q> {
     }
 }
 
-/// Opens a stream whose first message starts a command, and repeats that while it has had no effect.
-/// The other messages are held back until the response begins, so that no attempt loses any.
+/// Opens a stream whose first message starts a command, and repeats that while it has had no
+/// effect. The other messages are held back until the response begins, so that no attempt loses
+/// any.
 pub async fn open<Q, A, F>(
     input: impl Stream<Item = Q> + Send + 'static,
     call: impl Fn(Input<Q>) -> F,

@@ -137,7 +137,8 @@ impl Member {
         self.0.manager.borrow().clone()
     }
 
-    /// Returns the addresses of the managers. A manager may know some that no session has told of yet.
+    /// Returns the addresses of the managers. A manager may know some that no session has told of
+    /// yet.
     pub(crate) fn manager_addresses(&self) -> Vec<String> {
         let of_group = self
             .manager()

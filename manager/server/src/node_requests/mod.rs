@@ -99,8 +99,9 @@ impl NodeRequests {
         }
     }
 
-    /// Sends the requests of a session again for which the node has not called back. It drops them when
-    /// it replaces its stream of assignments, as it does after each renewal of its certificate.
+    /// Sends the requests of a session again for which the node has not called back. It drops them
+    /// when it replaces its stream of assignments, as it does after each renewal of its
+    /// certificate.
     pub(crate) fn resend(&self, streams: &Arc<SessionStreams>) {
         for open in self.open().values() {
             if open.ends.is_some() && Arc::ptr_eq(&open.streams, streams) {

@@ -48,8 +48,12 @@ struct Host {
 
 impl Default for Cluster {
     fn default() -> Self {
-        // In memory, a sync takes no time.
-        let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+        // In memory, a sync takes no time. The name is drawn on another thread, because it must
+        // differ between two runs of a seed.
+        let creating = std::thread::spawn(|| {
+            tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())
+        });
+        let directory = creating.join().expect("a thread");
         Cluster {
             directory: directory.expect("a directory"),
             network: Network::new(),
@@ -59,7 +63,8 @@ impl Default for Cluster {
 }
 
 impl Cluster {
-    /// Starts the daemon of a host, for the first time or again. Its socket accepts requests at once.
+    /// Starts the daemon of a host, for the first time or again. Its socket accepts requests at
+    /// once.
     pub fn start(&self, name: &str) {
         tracing::info!("{name} starts");
         let mut hosts = self.hosts.borrow_mut();
@@ -219,8 +224,8 @@ impl Cluster {
         daemon.expect("the daemon runs")
     }
 
-    /// The tasks of a process can't be ended from outside. So it loses the network, and the host goes
-    /// on with copies of its files and containers as they are at this instant.
+    /// The tasks of a process can't be ended from outside. So it loses the network, and the host
+    /// goes on with copies of its files and containers as they are at this instant.
     fn detach(&self, process: &Process) {
         process.kill();
 

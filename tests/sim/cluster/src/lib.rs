@@ -1,6 +1,6 @@
-//! A whole cluster on one thread. Each host runs the real daemon: its socket, session, manager, Raft
-//! log and worker, with gRPC over TLS between them. Time, randomness, the network and containers are
-//! simulated, so a minute passes in a moment, and a seed always gives the same run.
+//! A whole cluster on one thread. Each host runs the real daemon: its socket, session, manager,
+//! Raft log and worker, with gRPC over TLS between them. Time, randomness, the network and
+//! containers are simulated, so a minute passes in a moment, and a seed always gives the same run.
 //!
 //! [`simulate`] runs a test on such a [`Cluster`]. [`race`] is the test that sends
 //! [requests](Workload) while the cluster goes through a [`Transition`].

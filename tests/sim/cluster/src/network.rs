@@ -201,7 +201,8 @@ impl Host for Process {
         Ok(listener)
     }
 
-    /// It is never zero, so a small upload has arrived before the work that reads it blocks the thread.
+    /// It is never zero, so a small upload has arrived before the work that reads it blocks the
+    /// thread.
     fn work_time(&self) -> Duration {
         Duration::from_millis(1) + up_to_ms(self.network.state().max_delay_ms)
     }

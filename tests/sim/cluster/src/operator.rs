@@ -17,7 +17,8 @@ pub(crate) const SERVICE: &str = "web";
 /// The worker that stays in the cluster.
 pub(crate) const WORKER: &str = "w1";
 
-/// Sends a request of `Control` as `minictl` does. It must succeed, or be refused with the given code.
+/// Sends a request of `Control` as `minictl` does. It must succeed, or be refused with the given
+/// code.
 macro_rules! send {
     ($operator:ident.$method:ident($request:expr)) => {
         $operator.expect(stringify!($method), send!(@ $operator, $method, $request)).await

@@ -1,4 +1,5 @@
-//! The thread of a simulation: its paused runtime, the process that each task belongs to, and the log.
+//! The thread of a simulation: its paused runtime, the process that each task belongs to, and the
+//! log.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

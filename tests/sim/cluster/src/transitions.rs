@@ -1,4 +1,5 @@
-//! The changes that a cluster goes through while it gets requests. A majority survives each of them.
+//! The changes that a cluster goes through while it gets requests. A majority survives each of
+//! them.
 
 use model::{NodeRole, NodeSpec};
 use tokio::time::sleep;

@@ -46,7 +46,10 @@ pub(super) async fn settings(operator: &Operator<'_>) {
     send!(operator.certificates(CertificatesRequest::default()));
 
     // There is no repository, and so no schedule.
-    send!(operator.schedule_cluster_backups(ScheduleClusterBackupsRequest::default()));
+    send!(
+        operator.schedule_cluster_backups(ScheduleClusterBackupsRequest::default()),
+        FailedPrecondition
+    );
     send!(
         operator.back_up_cluster(BackUpClusterRequest::default()),
         FailedPrecondition

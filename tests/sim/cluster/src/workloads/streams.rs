@@ -1,5 +1,5 @@
-//! Requests with streams. One that is under way may break with the leader or with its node, and must
-//! then say so. Nothing else excuses a failure.
+//! Requests with streams. One that is under way may break with the leader or with its node, and
+//! must then say so. Nothing else excuses a failure.
 
 use api::v1::*;
 use tokio_stream::StreamExt;
@@ -120,7 +120,8 @@ async fn read<T>(
     }
 }
 
-/// Sends a request that a simulated node can't serve. Its refusal proves that the request got there.
+/// Sends a request that a simulated node can't serve. Its refusal proves that the request got
+/// there.
 async fn expect_from_node(
     operator: &Operator<'_>,
     name: &str,

@@ -91,8 +91,8 @@ fn a_cluster_is_made_joined_led_and_left() {
             "{worker}"
         );
 
-        // A change through a follower is seen at once through any other manager; repeated under one id
-        // it is made once.
+        // A change through a follower is seen at once through any other manager; repeated under one
+        // id it is made once.
         let asked = CreateConfigRequest {
             spec: Some(ConfigSpec {
                 name: "motd".into(),

@@ -138,7 +138,8 @@ fn strangers_and_expired_nodes_are_turned_away() {
             control.list_nodes(forged).await.expect_err("forged").code(),
             Code::PermissionDenied
         );
-        // The certificate proves no name. Taking another node's name would get its tasks and secrets.
+        // The certificate proves no name. Taking another node's name would get its tasks and
+        // secrets.
         let mut dispatcher = dispatcher_client::DispatcherClient::new(channel.clone());
         let mut begin = async |hostname: &str, bytes: usize| {
             let description = NodeDescription {
