@@ -62,15 +62,12 @@ async fn set_up(cluster: &Cluster, transition: Transition) -> Operator<'_> {
     };
     client.create_service(request).await.expect("a service");
 
-    for (names, token) in [
-        (transition.workers(), &created.worker_token),
-        (transition.followers(), &created.manager_token),
-    ] {
-        for name in names {
-            cluster.start(name);
-            cluster.join(name, token, LEADER).await.expect("a join");
-        }
-    }
+    cluster
+        .add(transition.workers(), &created.worker_token, LEADER)
+        .await;
+    cluster
+        .add(transition.followers(), &created.manager_token, LEADER)
+        .await;
 
     cluster
         .until("the service runs", async |cluster| {

@@ -25,6 +25,36 @@ pub fn is_ready(node: &Node) -> bool {
 }
 
 impl Cluster {
+    /// Starts hosts, and makes a cluster of them. The first manager leads.
+    pub async fn with_nodes(managers: &[&str], workers: &[&str]) -> Cluster {
+        let cluster = Cluster::default();
+        cluster.start(managers[0]);
+        let created = cluster.init(managers[0], ClusterSpec::standard()).await;
+        cluster
+            .add(&managers[1..], &created.manager_token, managers[0])
+            .await;
+        cluster
+            .add(workers, &created.worker_token, managers[0])
+            .await;
+        cluster
+    }
+
+    /// Starts hosts, and lets them join one after the other.
+    pub(crate) async fn add(&self, names: &[&str], token: &str, manager: &str) {
+        for name in names {
+            self.start(name);
+            self.join(name, token, manager).await.expect("a join");
+        }
+    }
+
+    /// Waits until a node has a session.
+    pub async fn until_connected(&self, name: &str) {
+        self.until(&format!("{name} has a session"), async |cluster| {
+            cluster.host(name).await.error.is_empty()
+        })
+        .await;
+    }
+
     /// Returns the client of `minictl`, with its retries.
     pub fn client(&self, name: &str) -> Connection {
         Connection::new(self.socket(name))
@@ -130,6 +160,15 @@ impl Cluster {
         };
         let request = CreateConfigRequest { spec: Some(spec) };
         self.control(name).create_config(request).await.map(drop)
+    }
+
+    /// Returns the sorted names of all configs.
+    pub async fn configs(&self, name: &str) -> Vec<String> {
+        let reply = self.client(name).list_configs(ListConfigsRequest {}).await;
+        let configs = reply.expect("configs").configs.into_iter();
+        let mut names: Vec<String> = configs.map(|config| config.spec.name).collect();
+        names.sort();
+        names
     }
 
     /// Returns a backup of the cluster's state.

@@ -1,6 +1,7 @@
 //! Tests of clusters that need no kernel.
 
 mod claims;
+mod failures;
 mod life;
 mod races;
 mod recovery;

@@ -58,6 +58,19 @@ fn races(options: &str) -> String {
 }
 
 #[test]
+fn commands_in_tasks_survive_each_transition() {
+    let round = Workload::ALL
+        .iter()
+        .position(|workload| *workload == Workload::Exec);
+    let first = round.expect("a workload") * Transition::ALL.len();
+    races(&format!(
+        "--seeds {first}..{} --jobs 1",
+        first + Transition::ALL.len()
+    ));
+}
+
+#[testkit::settings(tier = ci)]
+#[test]
 fn all_requests_at_once_survive_each_transition() {
     races(&format!(
         "--seeds 0..{} --all-requests --jobs 1",

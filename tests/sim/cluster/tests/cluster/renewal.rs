@@ -6,6 +6,8 @@ use api::v1::*;
 use cluster_sim::{Cluster, is_ready, simulate};
 use model::ClusterSpec;
 
+testkit::module_settings!(tier = ci);
+
 /// The shortest life that a cluster may give its certificates.
 const LIFE: Duration = Duration::from_secs(10);
 
@@ -19,6 +21,8 @@ fn the_group_and_its_nodes_outlive_their_certificates() {
         let spec = ClusterSpec {
             certificate_life_s: LIFE.as_secs(),
             node_heartbeat_ms: 500,
+            heartbeat_ms: 150,
+            election_ms: 750,
             ..ClusterSpec::standard()
         };
         let made = all.init("m1", spec).await;
