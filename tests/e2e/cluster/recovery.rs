@@ -4,6 +4,7 @@ use tests::{Cluster, Running};
 
 testkit::module_settings!(tier = ci);
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_cluster_that_lost_its_quorum_can_be_forced_and_extended() {
     let cluster = tests::cluster!(3, 1);
@@ -94,6 +95,7 @@ fn a_manager_that_is_cut_off_can_be_forced_and_is_then_another_writer_of_backups
     cluster.on("node1", "cluster backup --now").ok();
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_cluster_is_restored_from_a_backup_on_another_host() {
     let Some(cluster) = Cluster::unjoined_hosts(4) else {

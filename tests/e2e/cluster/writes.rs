@@ -65,7 +65,6 @@ fn pause() {
     thread::sleep(Duration::from_millis(700));
 }
 
-#[testkit::settings(tier = ci)]
 #[test]
 fn nothing_is_lost_when_leaders_are_killed() {
     let cluster = tests::cluster!(3, 0);

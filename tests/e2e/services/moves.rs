@@ -219,7 +219,6 @@ fn a_node_that_is_cut_off_keeps_its_tasks_until_it_is_back() {
     assert_eq!(on("service ls --format '{{.Replicas}}'").ok().text(), "6/6");
 }
 
-#[testkit::settings(tier = ci)]
 #[test]
 fn tasks_of_a_lost_node_are_replaced() {
     let Some(cluster) = cluster(1, 2) else {

@@ -31,11 +31,14 @@ pub(crate) struct Network(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     max_delay_ms: u64,
-    ports: BTreeMap<SocketAddr, UnboundedSender<(Box<dyn Connection>, SocketAddr)>>,
+    ports: BTreeMap<SocketAddr, Backlog>,
     pipes: Vec<Pipe>,
     cut_off_until: BTreeMap<IpAddr, Instant>,
     traffic: DefaultHasher,
 }
+
+/// Takes the new connections of a port.
+type Backlog = UnboundedSender<(Box<dyn Connection>, SocketAddr)>;
 
 /// One direction of a connection.
 struct Pipe {

@@ -91,13 +91,14 @@ fn a_seed_always_gives_the_same_log_and_the_same_traffic() {
     assert!(first.contains("the digest of all traffic"), "{first}");
     assert_eq!(first, races("--seed 0 --all-requests"));
 
-    let same_transition = format!("--seed {} --all-requests", Transition::ALL.len());
-    assert_ne!(first, races(&same_transition));
+    // These two have the same transition and the same workload.
+    let pairs = Transition::ALL.len() * Workload::ALL.len();
+    assert_ne!(races("--seed 8"), races(&format!("--seed {}", 8 + pairs)));
 }
 
 #[test]
 fn every_request_is_sent_or_has_a_reason() {
-    let log = races("--seed 0 --all-requests").replace('_', "");
+    let log = races("--seed 8 --all-requests").replace('_', "");
     let mut unsent = Vec::new();
     for (service, method) in declared_requests() {
         let is_for_clients = ["Control", "Host", "ImageUpload"].contains(&service.as_str());
