@@ -55,6 +55,8 @@ impl Transition {
             | Self::LeaderLeaves
             | Self::FollowerRestarts
             | Self::ClusterRestarts => &["m2"],
+            // With one voter, a change of the managers would be committed in no time.
+            Self::ManagersJoin => &["m2"],
             _ => &[],
         }
     }
@@ -110,8 +112,8 @@ impl Transition {
             Self::WorkerJoins => operator.add_node("w2", NodeRole::Worker).await,
             Self::ManagersJoin => {
                 tokio::join!(
-                    operator.add_node("m2", NodeRole::Manager),
-                    operator.add_node("m3", NodeRole::Manager)
+                    operator.add_node("m3", NodeRole::Manager),
+                    operator.add_node("m4", NodeRole::Manager)
                 );
             }
             Self::WorkerIsPromoted => set_role(operator, WORKER, NodeRole::Manager).await,
