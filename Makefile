@@ -23,8 +23,10 @@ define collect
 endef
 
 BUILD_PACKAGES := gcc libc6-dev
-TEST_PACKAGES  := mmdebstrap debian-archive-keyring buildah skopeo docker-registry iproute2 nftables curl binutils groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables \
-                  acl attr btrfs-progs e2fsprogs libcap2-bin netbase openssh-client procps prometheus restic rpm rsyslog rsyslog-gnutls strace sudo xfsprogs
+TEST_PACKAGES  := mmdebstrap debian-archive-keyring buildah skopeo docker-registry iproute2 nftables curl binutils \
+                  groff-base systemd uidmap slirp4netns runc git xz-utils openssl iptables acl attr btrfs-progs \
+                  e2fsprogs libcap2-bin netbase openssh-client procps prometheus restic rpm rsyslog rsyslog-gnutls \
+                  strace sudo xfsprogs
 DEMO_PACKAGES  := mmdebstrap debian-archive-keyring docker-registry iproute2 nftables curl openssl
 BENCH_PACKAGES := $(TEST_PACKAGES) python3
 
@@ -34,7 +36,8 @@ SUDO := $(if $(ROOT),,sudo)
 # Selects, builds and runs tests: see tests/runner/src/main.rs.
 RUNNER := CARGO='$(CARGO)' MINI_BIN_DIR=$(DEV_BIN) $(DEV_BIN)/runner
 
-# `make deb`, `make lab-files` and `make bench` use the optimised programs. With TRIAL=1, they use those of `make build`.
+# `make deb`, `make lab-files` and `make bench` use the optimised programs. With TRIAL=1, they use those of
+# `make build`.
 CHOSEN_BIN := $(if $(TRIAL),$(DEV_BIN),$(DIST_BIN))
 
 # `su` without a login leaves these out, and `nft` is there.
@@ -46,10 +49,14 @@ MAKEFLAGS += --no-print-directory
 # Needs are checked before anything is compiled, in the order of the prerequisites. Cargo uses all processors by itself.
 .NOTPARALLEL:
 
-.PHONY: help build test-programs tools optimised dist deb docs demo shell pictures install uninstall clean lint audit publish
-.PHONY: build-packages basics demo-packages test-packages fixtures ci-fixtures bench-packages bench-programs lab-files lab-tools
-.PHONY: check test test-tier test-all test-list stress test-vm test-arm test-optimised test-callers test-tools lab-test clients bench bench-rows
-.PHONY: chaos chaos-volumes chaos-https scenarios scenarios-simulated scenarios-lab differential soak soak-distance soak-dashboard fuzz
+.PHONY: help build test-programs tools optimised dist deb docs demo shell pictures install uninstall clean \
+    lint audit publish
+.PHONY: build-packages basics demo-packages test-packages fixtures ci-fixtures bench-packages bench-programs \
+    lab-files lab-tools
+.PHONY: check test test-tier test-all test-list stress test-vm test-arm test-optimised test-callers test-tools \
+    lab-test clients bench bench-rows
+.PHONY: chaos chaos-volumes chaos-https scenarios scenarios-simulated scenarios-lab differential soak soak-distance \
+    soak-dashboard fuzz
 
 help:
 	@echo 'make demo      Run containers, a cluster that loses its leader, and an update under load'
@@ -74,20 +81,24 @@ basics: build-packages
 	    tests/setup/needs ip nft curl >/dev/null || tests/setup/packages 'the tests' iproute2 nftables curl; \
 	    tests/setup/basics >/dev/null; \
 	fi; \
-	reason=$$(tests/setup/needs hosts) || { echo "The tests with containers can't run, because $$reason"; [ -z '$(NO_SKIPS)' ]; }
+	reason=$$(tests/setup/needs hosts) || \
+	    { echo "The tests with containers can't run, because $$reason"; [ -z '$(NO_SKIPS)' ]; }
 
 demo-packages: build-packages
-	@[ -z '$(SUDO)' ] || command -v sudo >/dev/null || { echo 'The demo needs root, and there is no sudo; run make as root'; exit 1; }
-	@reason=$$($(SUDO) tests/setup/needs privileges) || { echo "The demo can't run, because $${reason:-sudo has failed}"; exit 1; }
+	@[ -z '$(SUDO)' ] || command -v sudo >/dev/null || \
+	    { echo 'The demo needs root, and there is no sudo; run make as root'; exit 1; }
+	@reason=$$($(SUDO) tests/setup/needs privileges) || \
+	    { echo "The demo can't run, because $${reason:-sudo has failed}"; exit 1; }
 	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
 
 test-packages: build-packages
 	@reason=$$(tests/setup/needs privileges) || { echo "These tests can't run, because $$reason"; exit 1; }
-	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio python3-seccomp tmux bind9-dnsutils
+	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio \
+	    python3-seccomp tmux bind9-dnsutils
 	@command -v node >/dev/null || tests/setup/packages 'the tests' nodejs
 
-# What the tests beyond `make test` share. The few that need more get it when they first run, except those of the ingress, which
-# have no network.
+# What the tests beyond `make test` share. The few that need more get it when they first run, except those of the
+# ingress, which have no network.
 fixtures: test-packages basics
 	@{ tests/images/build && tests/setup/newest oauth2-proxy; } >/dev/null
 
@@ -133,8 +144,10 @@ shell: demo-packages build
 pictures: SCRIPT := pictures.js
 soak-dashboard: SCRIPT := soak.js
 pictures soak-dashboard: demo-packages test-programs
-	@echo 'node tests/e2e/dashboard/$(SCRIPT) </dev/null || kill -TERM $$PPID' | $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
-	    MINUTES=$(or $(MINUTES),1440) PATH="$$PATH" NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" tests/demo/run shell
+	@echo 'node tests/e2e/dashboard/$(SCRIPT) </dev/null || kill -TERM $$PPID' | \
+	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	    MINUTES=$(or $(MINUTES),1440) PATH="$$PATH" \
+	    NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" tests/demo/run shell
 
 lint: build-packages
 	$(CARGO) fmt --all --check
@@ -173,13 +186,16 @@ stress: basics test-programs
 	@$(RUNNER) run --busy --times $(or $(TIMES),20) $(or $(TESTS),$(error name the tests: make stress TESTS=NAME))
 
 # With one of these, a step would do less than its kept result says.
-NARROWING := ROWS CELLS CASES ENGINE TARGET INPUT SEED OPTIONS API PROXIES VM_EXTENT MINI_VM_ONLY MINI_DEB MINI_BENCH_PHASE PROPTEST_CASES
+NARROWING := ROWS CELLS CASES ENGINE TARGET INPUT SEED OPTIONS API PROXIES VM_EXTENT MINI_VM_ONLY MINI_DEB \
+    MINI_BENCH_PHASE PROPTEST_CASES
 
 # $(call parts,SUITE,VARIANT) runs a suite of tests/runner/parts.toml. Each variant has its own results.
 define parts
-	$(foreach name,$(NARROWING),$(if $($(name)),$(error make $(1) keeps its results, so $(name) must not be set; choose with PARTS=NAME)))
+	$(foreach name,$(NARROWING),$(if $($(name)), \
+	    $(error make $(1) keeps its results, so $(name) must not be set; choose with PARTS=NAME)))
 	@$(CARGO) build --quiet --workspace --bin runner
-	@$(TARGET_DIR)/debug/runner parts $(1) --results $(RESULTS)/$(1)$(2) $(if $(AGAIN),--again) $(if $(SUMMARY),--summary) $(PARTS)
+	@$(TARGET_DIR)/debug/runner parts $(1) --results $(RESULTS)/$(1)$(2) $(if $(AGAIN),--again) \
+	    $(if $(SUMMARY),--summary) $(PARTS)
 endef
 
 # The other commands always try the same random cases. This one tries new ones.
@@ -200,7 +216,8 @@ lab-test: lab-tools
 test-vm lab-test:
 	@tests/setup/packages 'the tests in virtual machines' $(TEST_PACKAGES)
 	@program=$$($(CARGO) test --workspace --test e2e --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
-	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAM="$$program" tests/vm/run $(VM_EXTENT)
+	    $(SUDO) env MINI_BIN_DIR=$(VM_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_TEST_PROGRAM="$$program" \
+	    tests/vm/run $(VM_EXTENT)
 
 # Link-time optimisation can break programs that work unoptimised.
 test-optimised: ci-fixtures test-programs lab-tools
@@ -210,7 +227,8 @@ test-optimised: ci-fixtures test-programs lab-tools
 test-arm: PLATFORMS := linux-x86_64 linux-aarch64
 test-arm: dist lab-tools
 	@tests/setup/packages 'the tests in virtual machines' $(TEST_PACKAGES) kmod
-	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_RELEASE=$(abspath $(TARGET_DIR))/mini/release tests/vm/run arm
+	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_RELEASE=$(abspath $(TARGET_DIR))/mini/release \
+	    tests/vm/run arm
 
 test-callers: test-programs
 	@tests/setup/packages 'the tests with other engines' $(TEST_PACKAGES)
@@ -226,20 +244,20 @@ lab-files: deb
 	@install -m 644 tests/demo/blog.yaml vagrant/files/
 	@du -sh vagrant/files
 
-# CELLS='node stack update' chooses cells, JOBS=4 runs four rows at once, and ENGINE=swarm judges Docker Swarm. MINI_BIN_DIR names other
-# programs than those of this tree.
+# CELLS='node stack update' chooses cells, JOBS=4 runs four rows at once, and ENGINE=swarm judges Docker Swarm.
+# MINI_BIN_DIR names other programs than those of this tree.
 .PHONY: applications
 applications: $(if $(MINI_BIN_DIR),,test-programs)
 	@tests/setup/needs micromamba
 	@tests/setup/packages 'the applications' $(TEST_PACKAGES)
-	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(abspath $(or $(MINI_BIN_DIR),$(DEV_BIN))) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' JOBS='$(JOBS)' \
-	    RESULTS=$(RESULTS)/applications$(ENGINE:%=-%) tests/applications/run $(CELLS)
+	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(abspath $(or $(MINI_BIN_DIR),$(DEV_BIN))) MINI_CACHE='$(MINI_CACHE)' \
+	    ENGINE='$(ENGINE)' JOBS='$(JOBS)' RESULTS=$(RESULTS)/applications$(ENGINE:%=-%) tests/applications/run $(CELLS)
 
 # CASES='matrix ufw' chooses the cases that have all of these words.
 .PHONY: servers
 servers: $(if $(MINI_BIN_DIR),,test-programs) test-packages
-	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(abspath $(or $(MINI_BIN_DIR),$(DEV_BIN))) MINI_CACHE='$(MINI_CACHE)' MINI_DEB='$(MINI_DEB)' \
-	    RESULTS=$(RESULTS)/servers tests/servers/run $(CASES)
+	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(abspath $(or $(MINI_BIN_DIR),$(DEV_BIN))) MINI_CACHE='$(MINI_CACHE)' \
+	    MINI_DEB='$(MINI_DEB)' RESULTS=$(RESULTS)/servers tests/servers/run $(CASES)
 
 clients: test-programs
 	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
@@ -249,7 +267,8 @@ clients: test-programs
 	    BOLLARD=$(abspath $(TARGET_DIR))/clients/debug/bollard-job tests/compat/clients/run $(JOBS)
 
 # DIVISOR=10 divides the rounds and sizes of all rows. ROWS measures those rows now, and keeps no result.
-BENCH_VARIANT := $(if $(TRIAL),-trial)$(if $(DIVISOR),-divided-by-$(DIVISOR))$(if $(MINI_HOLLOW_AGENTS),-agents-$(MINI_HOLLOW_AGENTS))
+BENCH_VARIANT := $(if $(TRIAL),-trial)$(if $(DIVISOR),-divided-by-$(DIVISOR))
+BENCH_VARIANT := $(BENCH_VARIANT)$(if $(MINI_HOLLOW_AGENTS),-agents-$(MINI_HOLLOW_AGENTS))
 ifdef ROWS
 bench: bench-rows
 else
@@ -266,7 +285,8 @@ bench-programs: bench-packages $(if $(TRIAL),tools,lab-tools)
 	$(if $(TRIAL),,$(CARGO) build --profile measure --package bench)
 
 bench-rows: bench-programs
-	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(CHOSEN_BIN) MINI_CACHE='$(MINI_CACHE)' MINI_BENCH_DIVISOR=$(or $(DIVISOR),1) \
+	@$(SUDO) env PATH="$$PATH" MINI_BIN_DIR=$(CHOSEN_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	    MINI_BENCH_DIVISOR=$(or $(DIVISOR),1) \
 	    $(foreach name,MINI_HOLLOW_AGENTS MINI_BENCH_BEFORE MINI_BENCH_PHASE,$(if $($(name)),$(name)='$($(name))')) \
 	    tests/bench/run $(TARGET_DIR)/$(if $(TRIAL),debug,measure)/bench $(ROWS)
 
@@ -275,7 +295,8 @@ soak-distance: bench-rows
 
 # Runs the tools that are too slow for tests once, at a tiny size, so that they don't break unnoticed.
 test-tools: fixtures tools
-	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/cluster-chaos --seed 1 --minutes 0.1 --only scaled
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/cluster-chaos --seed 1 \
+	    --minutes 0.1 --only scaled
 	@$(MAKE) chaos-volumes FAULTS=1
 	$(TARGET_DIR)/debug/soak --seeds 0..2
 	$(TARGET_DIR)/debug/chaos --seeds 0..2
@@ -288,25 +309,29 @@ lab-tools: optimised
 	$(CARGO) build --profile measure --package load --package tests --bin load --bin probe --bin isolate
 	@install -C $(addprefix $(TARGET_DIR)/measure/,load probe isolate) $(DIST_BIN)
 
-# Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17 MINUTES=1
-# ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the lab down.
+# Injects seeded random faults into a lab under constant load. Reports unexpected failures, delays and the seed. SEED=17
+# MINUTES=1 ONLY=drained. The program itself is not a release build, which would abort on a panic before it takes the
+# lab down.
 chaos: lab-tools
 	@tests/setup/packages 'the chaos' $(TEST_PACKAGES)
 	$(CARGO) build --workspace --bin cluster-chaos
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
 	@$(SUDO) env MINI_BIN_DIR=$(DIST_BIN) MINI_CACHE='$(MINI_CACHE)' \
-	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)' $(if $(CITIES),--cities)
+	    $(TARGET_DIR)/debug/cluster-chaos $(if $(SEED),--seed $(SEED)) --minutes $(or $(MINUTES),10) --only '$(ONLY)' \
+	    $(if $(CITIES),--cities)
 
 # Four seeds in a row give the four databases.
 chaos-volumes: fixtures tools
 	@for seed in $(or $(SEED),0 1 2 3); do \
-	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/volume-chaos $$seed $(or $(FAULTS),50) || exit 1; \
-	done
+	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/volume-chaos $$seed \
+	    $(or $(FAULTS),50) || exit 1; done
 
 chaos-https: fixtures tools
-	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/https-chaos $(or $(SEED),0) $(or $(MINUTES),30)
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' $(TARGET_DIR)/debug/https-chaos $(or $(SEED),0) \
+	    $(or $(MINUTES),30)
 
-# The random operator. Each seed in SIMULATED or LABS gives one script. OPTIONS="--script 'up shop; leave home'" runs that one.
+# The random operator. Each seed in SIMULATED or LABS gives one script. OPTIONS="--script 'up shop; leave home'" runs
+# that one.
 scenarios: scenarios-simulated scenarios-lab
 
 scenarios-simulated: build-packages
@@ -322,7 +347,8 @@ scenarios-lab: fixtures tools
 ifdef PROXIES
 differential: build-packages
 	@program=$$($(CARGO) test --workspace --test processes --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
-	    $(SUDO) env MINI_CACHE='$(MINI_CACHE)' MINI_PROXY_CASES=$(or $(SCRIPTS),0..2000) $$program --ignored --nocapture differential
+	    $(SUDO) env MINI_CACHE='$(MINI_CACHE)' MINI_PROXY_CASES=$(or $(SCRIPTS),0..2000) $$program --ignored \
+	    --nocapture differential
 else
 differential: tools
 	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES)
@@ -330,11 +356,12 @@ differential: tools
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" \
 	    MINI_COMPOSE="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest docker-compose)" \
-	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) $(if $(API),--api,$(if $(filter no,$(SHRINK)),--no-shrink))
+	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) \
+	    $(if $(API),--api,$(if $(filter no,$(SHRINK)),--no-shrink))
 endif
 
-# Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of services, of
-# which CI tries about 50 cases each, get CASES.
+# Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of
+# services, of which CI tries about 50 cases each, get CASES.
 SEEDS ?= 0..6000
 
 soak: build-packages
@@ -346,8 +373,8 @@ soak: build-packages
 	$(TARGET_DIR)/release/races --seeds $(SEEDS) || status=1; \
 	PROPTEST_CASES=$(or $(CASES),20000) $(CARGO) test --release --quiet --package world || status=1; exit $$status
 
-# One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it, which needs no nightly
-# compiler: each counts which code an input reaches.
+# One libFuzzer program for each parser of untrusted input. They are compiled as `cargo fuzz --sanitizer none` does it,
+# which needs no nightly compiler: each counts which code an input reaches.
 FUZZ_TARGETS = $(or $(TARGET),$(basename $(notdir $(wildcard tests/fuzz/src/bin/*.rs))))
 FUZZ_PROFILE ?= release
 FUZZ_FLAGS := -Cpasses=sancov-module -Clink-dead-code \
@@ -356,9 +383,10 @@ FUZZ_FLAGS := -Cpasses=sancov-module -Clink-dead-code \
 fuzz: build-packages tests/fuzz/Cargo.lock
 	@command -v c++ >/dev/null || tests/setup/packages 'fuzzing' g++
 	@host=$$(rustc -vV | sed -n 's/^host: //p') && \
-	    RUSTFLAGS='$(FUZZ_FLAGS)' $(CARGO) build --profile $(FUZZ_PROFILE) --manifest-path tests/fuzz/Cargo.toml --target $$host \
-	        --target-dir $(TARGET_DIR)/fuzz $(FUZZ_TARGETS:%=--bin %) && \
-	    $(SUDO) env INPUT='$(INPUT)' tests/fuzz/run $(TARGET_DIR)/fuzz $$host/$(FUZZ_PROFILE) $(or $(SECONDS),60) $(FUZZ_TARGETS)
+	    RUSTFLAGS='$(FUZZ_FLAGS)' $(CARGO) build --profile $(FUZZ_PROFILE) --manifest-path tests/fuzz/Cargo.toml \
+	    --target $$host --target-dir $(TARGET_DIR)/fuzz $(FUZZ_TARGETS:%=--bin %) && \
+	    $(SUDO) env INPUT='$(INPUT)' tests/fuzz/run $(TARGET_DIR)/fuzz $$host/$(FUZZ_PROFILE) $(or $(SECONDS),60) \
+	    $(FUZZ_TARGETS)
 
 # Fuzz the same crate versions that we ship.
 tests/fuzz/Cargo.lock: Cargo.lock
@@ -370,10 +398,13 @@ install: optimised
 UNITS := minid.service mini-containers.* mini-jobs.* mini-docker.*
 
 uninstall:
-	cd $(DESTDIR)$(PREFIX) && rm -rf $(foreach name,minictl minid minirun mini-ingress mini-docker-api,bin/$(name) share/man/man?/$(name).?.gz) \
-	    $(addprefix lib/systemd/*/,$(UNITS)) lib/modules-load.d/mini.conf lib/sysctl.d/60-mini.conf share/doc/mini share/man/man1/minictl-*.1.gz \
+	cd $(DESTDIR)$(PREFIX) && rm -rf \
+	    $(foreach name,minictl minid minirun mini-ingress mini-docker-api,bin/$(name) share/man/man?/$(name).?.gz) \
+	    $(addprefix lib/systemd/*/,$(UNITS)) lib/modules-load.d/mini.conf lib/sysctl.d/60-mini.conf share/doc/mini \
+	    share/man/man1/minictl-*.1.gz \
 	    lib/systemd/network/00-mini.network lib/NetworkManager/conf.d/60-mini.conf lib/tmpfiles.d/mini.conf \
-	    share/bash-completion/completions/minictl share/zsh/site-functions/_minictl share/fish/vendor_completions.d/minictl.fish
+	    share/bash-completion/completions/minictl share/zsh/site-functions/_minictl \
+	    share/fish/vendor_completions.d/minictl.fish
 	[ -n "$(DESTDIR)" ] || [ ! -w /etc/firewalld ] || sh packaging/scripts/undo-firewalld
 
 clean:
