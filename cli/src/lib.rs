@@ -10,6 +10,8 @@
 
 // Those modules also have items that only the others use. The build for Linux finds unused ones.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
+// Most comments are help texts, in which `HOST[:PORT]` is not a link.
+#![allow(rustdoc::broken_intra_doc_links)]
 
 #[cfg(target_os = "linux")]
 mod archive_file;

@@ -14,9 +14,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! [`pull`] downloads an image into a [`Store`]. [`Store::prepare`] creates the directories for a
+//! [`pull()`] downloads an image into a [`Store`]. [`Store::prepare`] creates the directories for a
 //! container's root file system, which the runtime mounts with overlayfs inside the container's
-//! mount namespace. [`Store::draft_layer`] and [`Store::create_image`] make new images. [`push`]
+//! mount namespace. [`Store::draft_layer`] and [`Store::create_image`] make new images. [`push()`]
 //! uploads an image; [`save`] and [`load`] write and read archives of images.
 //!
 //! Registries are not trusted: sizes are limited, content is used only after its digest was

@@ -2,7 +2,7 @@
 //! Makes a stack of a project that runs on a manager.
 //!
 //! `plan` decides from the containers and the stack what becomes of each mount. `forward` carries
-//! that out, and `back` undoes it. Both work from a [journal](engine::journal), as `minictl adopt`
+//! that out, and `back` undoes it. Both work from a [journal], as `minictl adopt`
 //! does, so the same command continues after an interruption.
 //!
 //! Invariants:

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! The verb never runs on the client. It only declares there which files it names, in a
-//! [`Forwarding`]. [`forward`] sends the small ones with the words, and lets the server ask for the
-//! large ones. The server is not trusted: it can read and write nothing else.
+//! [`Forwarding`]. [`forward()`] sends the small ones with the words, and lets the server ask for
+//! the large ones. The server is not trusted: it can read and write nothing else.
 //!
 //! Wherever a verb runs, it reads the user's files, variables and input from a [`Caller`].
 

@@ -1,7 +1,7 @@
 //! Converts between tar archives and directories: unpacks layers for overlayfs, writes new ones,
 //! and copies files.
 //!
-//! [`unpack`] writes the entries of a layer to a staging directory while they are downloaded. It
+//! [`unpack()`] writes the entries of a layer to a staging directory while they are downloaded. It
 //! does not need the layers below, so all layers of an image can be unpacked at once. `finalise`
 //! does the rest when the image is committed: whiteouts, hard links to files of lower layers, and
 //! directories that the archive has no entry for.

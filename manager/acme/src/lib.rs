@@ -1,7 +1,7 @@
 #![forbid(unsafe_code)]
 
 //! Obtains and renews the certificates of sites, from an ACME server (RFC 8555) or from an internal
-//! authority. The leader of a cluster and a single host both run [`maintain`], each on its
+//! authority. The leader of a cluster and a single host both run [`maintain()`], each on its
 //! [`Store`].
 //!
 //! - Each name has a certificate of its own, so one that fails holds up no other.

@@ -52,7 +52,7 @@ pub enum Change {
 
 pub(crate) type Shared<F> = Arc<RwLock<Memory<F>>>;
 
-/// The log, synchronous: a change is shown by [`Log::show`], staged by [`Log::stage`] and durable
+/// The log, synchronous: a change is staged by [`Log::stage`] and durable
 /// after [`Log::sync`].
 pub struct Log<D: Disk> {
     segments: Segments<D>,

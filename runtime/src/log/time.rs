@@ -27,7 +27,7 @@ pub(super) fn format(time: SystemTime) -> [u8; LENGTH] {
     text
 }
 
-/// Parses the result of [`format`].
+/// Parses the result of [`format()`].
 pub(super) fn parse(text: &[u8]) -> Option<SystemTime> {
     let punctuation = [
         (4, b'-'),

@@ -63,7 +63,7 @@ pub(super) fn mount(root: &Root, planned: &MountPlan, context: &Context) -> Resu
     }
 }
 
-/// The destination and the source of each cgroup that [`mount`] may bind.
+/// The destination and the source of each cgroup that [`mount()`] may bind.
 pub(crate) fn binds(
     planned: &MountPlan,
     cgroups: &BTreeMap<String, PathBuf>,

@@ -37,7 +37,7 @@ pub struct LogLine {
     pub at: Timestamp,
     /// `web.1@node2`; empty for a notice.
     pub source: String,
-    /// The text of the line, made [printable](crate::printable).
+    /// The text of the line, made [printable].
     pub text: String,
 }
 

@@ -106,7 +106,7 @@ pub(crate) fn check(request: &Request, platforms: &[Platform]) -> Result<()> {
     Ok(())
 }
 
-/// The second half of [`build`](crate::build): writes the outputs, and then the caches.
+/// The second half of [`build`](crate::build()): writes the outputs, and then the caches.
 ///
 /// # Errors
 /// The first that can't be written.

@@ -2,7 +2,7 @@
 
 //! Keeps a copy of a directory tree equal to the original, by changed blocks.
 //!
-//! An [`Index`] describes what a copy contains. [`compare`] reads the original beside that index,
+//! An [`Index`] describes what a copy contains. [`compare()`] reads the original beside that index,
 //! and hands each [`Change`] to a [`Sink`]: a [`Writer`] applies it to the copy, and an [`Encoder`]
 //! sends it to another host or to a journal. [`Mirror`] does both for a copy on this host.
 //!

@@ -1,6 +1,9 @@
 //! The daemon's options, from the command line and the configuration file. The command line takes
 //! precedence.
 
+// The comments are help texts, in which `HOST[:PORT]` is not a link.
+#![allow(rustdoc::broken_intra_doc_links)]
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;

@@ -80,7 +80,7 @@ pub struct HttpRules {
     pub protocol: HttpProtocol,
     /// `mini.http.tls`: who issues a certificate for each name.
     pub automatic: BTreeMap<String, Authority>,
-    /// `mini.http.basic-auth`: the secret with the [`users`].
+    /// `mini.http.basic-auth`: the secret with the [`users()`].
     pub basic_auth: Option<String>,
     /// `mini.http.error-margin`: by how many percentage points an update may raise the error rate.
     pub error_margin: u32,

@@ -1,7 +1,7 @@
 //! What a release has to prove in a cluster, and how the old version returns if it can't.
 //!
 //! Workers keep a task from connections until it listens ([`model::readiness`]). The leader runs
-//! the [trial](crate::rollout::trial), and stores its progress in the rollout. This module limits
+//! the [trial], and stores its progress in the rollout. This module limits
 //! the wait for a port, and holds the rollout up for the trial.
 
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! Moves, replicates, backs up and restores volumes.
 //!
-//! Nodes [`report`] what they have, and carry out the [`orders`] that follow from the state. Work
-//! that takes time is a [`VolumeOperation`](model::VolumeOperation): a person [`begin`]s it, or
-//! [`reconcile`] does for a drain, a lost node or a schedule. A move, a failover and a restore are
-//! *relocations*, and differ only in where the target's copy comes from:
+//! Nodes [`report()`] what they have, and carry out the [`orders()`] that follow from the state.
+//! Work that takes time is a [`VolumeOperation`](model::VolumeOperation): a person [`begin`]s it,
+//! or [`reconcile`] does for a drain, a lost node or a schedule. A move, a failover and a restore
+//! are *relocations*, and differ only in where the target's copy comes from:
 //!
 //! ```text
 //! Prepare ─▶ Copy ─▶ Stop ─▶ Finish ─▶ Activate ─▶ Start ─▶ Ended
@@ -16,7 +16,7 @@
 //! - A node only gives a volume up when its new node has it, and deletes nothing that a container
 //!   has written since. A replica is only deleted while the volume is in good order.
 //! - No copy is activated, overwritten or pruned while a node that answers has a newer one
-//!   (`newest`). A node that leaves hands its volumes over first ([`departure`]).
+//!   (`newest`). A node that leaves hands its volumes over first ([`departure()`]).
 //! - A replica is only overwritten or deleted if the volume descends from it (`descent`). A volume
 //!   that has gone back in time waits for a person, and a report alone gives a node no volume.
 //! - A cluster that was restored without its nodes restores their volumes by itself ([`recover`]).

@@ -43,7 +43,7 @@ pub fn write(state: State) -> impl Iterator<Item = Bytes> + Send {
     })
 }
 
-/// Reads a state that [`write`] wrote.
+/// Reads a state that [`write()`] wrote.
 pub fn read(backup: &Bytes) -> Result<State, BackupError> {
     let damaged = |reason: &str| BackupError::Damaged(reason.to_owned());
     let Some(rest) = backup.strip_prefix(MAGIC) else {

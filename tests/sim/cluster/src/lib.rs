@@ -2,7 +2,7 @@
 //! Raft log and worker, with gRPC over TLS between them. Time, randomness, the network and
 //! containers are simulated, so a minute passes in a moment, and a seed always gives the same run.
 //!
-//! [`simulate`] runs a test on such a [`Cluster`]. [`race`] is the test that sends
+//! [`simulate`] runs a test on such a [`Cluster`]. [`race()`] is the test that sends
 //! [requests](Workload) while the cluster goes through a [`Transition`].
 //!
 //! Gossip, volumes, the ingress, the limits for unauthenticated connections, and races between the

@@ -1,8 +1,8 @@
 #![forbid(unsafe_code)]
 //! Dockerfiles: parsed, expanded, and turned into a plan of build steps.
 //!
-//! [`Dockerfile::parse`] checks the syntax. [`plan`] expands variables, selects the stages that the
-//! target needs, and computes the configuration of each. What remains for a builder are the
+//! [`Dockerfile::parse`] checks the syntax. [`plan()`] expands variables, selects the stages that
+//! the target needs, and computes the configuration of each. What remains for a builder are the
 //! [`Action`]s that change files. Where builders disagree, the rules are BuildKit's.
 //!
 //! This crate has no access to files, the network or a clock.

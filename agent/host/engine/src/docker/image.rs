@@ -68,7 +68,7 @@ fn period(engine: &Engine, filters: &[Filter]) -> Result<(Timestamp, Timestamp)>
     Ok((since, before))
 }
 
-/// An image as `image inspect` shows it. `config` is its [`Images::document`].
+/// An image as `image inspect` shows it. `config` is its configuration document.
 pub fn describe(image: &ImageSummary, config: &Value) -> Value {
     let text = |value: &Value| json!(value.as_str().unwrap_or_default());
     let last_step = config["history"].as_array().and_then(|steps| steps.last());

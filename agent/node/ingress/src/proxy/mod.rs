@@ -415,7 +415,7 @@ fn sticky_cookie(site: &Site, old: &[u8], record: &Record) -> Option<HeaderValue
     .ok()
 }
 
-/// An [`exchange`] of a request with a body, within its visitor's share of uploads, or of one
+/// An [`exchange()`] of a request with a body, within its visitor's share of uploads, or of one
 /// that may lead to a `search` in other versions.
 async fn upload(
     target: &Arc<Target>,

@@ -43,7 +43,7 @@ impl EngineExecutor {
         self.blocking("waiting for a container", wait).await
     }
 
-    /// Carries out [`Executor::stop`](crate::Executor::stop) for a container that runs.
+    /// Carries out [`Executor::stop`] for a container that runs.
     pub(super) async fn terminate(
         &self,
         container: &str,

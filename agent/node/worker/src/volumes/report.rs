@@ -93,9 +93,9 @@ fn is_named(copy: &StoredCopy) -> bool {
 /// What the host has.
 struct LocalVolumes {
     copies: Vec<StoredCopy>,
-    /// The result of [`Volumes::fenced`].
+    /// The result of the engine's `Volumes::fenced`.
     fenced: BTreeSet<String>,
-    /// The result of [`Volumes::unleased_writers`].
+    /// The result of the engine's `Volumes::unleased_writers`.
     unleased: BTreeMap<String, String>,
     /// The IDs of the volumes for whose snapshot the disk has no room.
     too_large: BTreeSet<String>,

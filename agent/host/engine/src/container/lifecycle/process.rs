@@ -23,7 +23,7 @@ pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Process {
     descriptor: OwnedFd,
     pub(crate) paused: bool,
-    /// The monitor of an [orphan](crate::record::orphan), which has no lock to wait for, and the
+    /// The monitor of an [orphan], which has no lock to wait for, and the
     /// file in which it reports the exit.
     monitor: Option<(OwnedFd, PathBuf)>,
 }
