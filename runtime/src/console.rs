@@ -128,13 +128,13 @@ pub(crate) fn keep_newlines(master: &OwnedFd) -> Result<()> {
 
 /// The caller's terminal in raw mode, restored when dropped.
 #[derive(Debug)]
-pub(crate) struct Raw {
+pub(crate) struct RawMode {
     saved: Termios,
 }
 
-impl Raw {
+impl RawMode {
     /// Makes standard input raw; `None` if it is not a terminal.
-    pub(crate) fn enter() -> Result<Option<Raw>> {
+    pub(crate) fn enter() -> Result<Option<RawMode>> {
         let stdin = std::io::stdin();
         if !stdin.is_terminal() {
             return Ok(None);
@@ -145,11 +145,11 @@ impl Raw {
         termios::cfmakeraw(&mut raw);
         termios::tcsetattr(stdin.as_fd(), SetArg::TCSADRAIN, &raw)
             .map_err(Error::sys("change", "the terminal"))?;
-        Ok(Some(Raw { saved }))
+        Ok(Some(RawMode { saved }))
     }
 }
 
-impl Drop for Raw {
+impl Drop for RawMode {
     fn drop(&mut self) {
         // The terminal may be closed already.
         let _ = termios::tcsetattr(std::io::stdin().as_fd(), SetArg::TCSADRAIN, &self.saved);

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use api::v1::GetAlertingRequest;
 use client::Client;
-use client::acknowledged::{Acknowledged, Acknowledgement};
+use client::acknowledged::{Acknowledgement, Acknowledgements};
 use console::warn;
 use model::Alerting;
 use serde::{Deserialize, Serialize};
@@ -56,9 +56,9 @@ impl Store {
     }
 
     /// Returns the acknowledgements that have not expired.
-    pub fn acknowledged(&self) -> Result<Acknowledged, Error> {
+    pub fn acknowledged(&self) -> Result<Acknowledgements, Error> {
         match self {
-            Store::Cluster(client) => Ok(Acknowledged::of_cluster(client)?),
+            Store::Cluster(client) => Ok(Acknowledgements::of_cluster(client)?),
             Store::Host(files, _) => files.acknowledged(),
         }
     }
@@ -73,7 +73,7 @@ impl Store {
                 let prepare = || {
                     let mut stored = client.get_alerting(GetAlertingRequest {})?;
                     let now = jiff::Timestamp::now().into();
-                    let mut all = Acknowledged::parse(&stored.acknowledged, now)?;
+                    let mut all = Acknowledgements::parse(&stored.acknowledged, now)?;
                     change(&mut all.0);
                     stored.acknowledged = serde_json::to_string(&all).map_err(Error::Encode)?;
                     Ok(stored)
@@ -159,9 +159,12 @@ impl Files {
     }
 
     /// Returns the acknowledged problems of the host.
-    pub fn acknowledged(&self) -> Result<Acknowledged, Error> {
+    pub fn acknowledged(&self) -> Result<Acknowledgements, Error> {
         let json = self.of_acknowledgements().read()?;
-        Ok(Acknowledged::parse(&json, jiff::Timestamp::now().into())?)
+        Ok(Acknowledgements::parse(
+            &json,
+            jiff::Timestamp::now().into(),
+        )?)
     }
 
     fn of_acknowledgements(&self) -> Files {

@@ -27,11 +27,11 @@ mod build_secret;
 mod caller;
 pub mod compose_files;
 mod error;
+mod file_argument;
 mod forward;
 mod git;
 mod inputs;
 mod link;
-mod named;
 mod page;
 mod place;
 pub mod tree;
@@ -41,10 +41,10 @@ mod wire;
 
 pub use caller::Caller;
 pub use error::Error;
+pub use file_argument::{BuildFiles, FileArgument, ProjectFiles, ProjectUse};
 #[cfg(target_os = "linux")]
 pub use forward::relay;
 pub use forward::{Forwarding, Hangup, forward};
 pub use link::Link;
-pub use named::{BuildFiles, Named, ProjectFiles, ProjectUse};
 pub use page::ShownPage;
 pub use place::Place;

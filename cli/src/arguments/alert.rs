@@ -1,7 +1,7 @@
 //! The arguments of `minictl alert`.
 
 use clap::Subcommand;
-use remote::Named;
+use remote::FileArgument;
 
 use crate::arguments::reach::Reach;
 
@@ -143,7 +143,8 @@ impl AlertCommand {
             }) => {
                 let urls = webhook.iter().chain(heartbeat);
                 let files = urls.filter_map(|url| url.strip_prefix('@'));
-                Reach::host_or_cluster().naming(files.map(|path| Named::SmallFile(path.into())))
+                Reach::host_or_cluster()
+                    .naming(files.map(|path| FileArgument::SmallFile(path.into())))
             }
             Self::Status(StatusArgs {
                 scope: ScopeArgs { local: _ },

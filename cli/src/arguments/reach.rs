@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use client::Target;
-use remote::{Forwarding, Hangup, Named};
+use remote::{FileArgument, Forwarding, Hangup};
 
 use crate::failure::Failure;
 
@@ -122,7 +122,7 @@ impl Reach {
     }
 
     /// Adds paths that the arguments name.
-    pub(crate) fn naming(mut self, files: impl IntoIterator<Item = Named>) -> Reach {
+    pub(crate) fn naming(mut self, files: impl IntoIterator<Item = FileArgument>) -> Reach {
         self.forwarding.files.extend(files);
         self
     }
@@ -135,12 +135,12 @@ impl Reach {
 
     /// Adds small files that the verb reads.
     pub(crate) fn reading<'a>(self, paths: impl IntoIterator<Item = &'a PathBuf>) -> Reach {
-        self.naming(paths.into_iter().cloned().map(Named::SmallFile))
+        self.naming(paths.into_iter().cloned().map(FileArgument::SmallFile))
     }
 
     /// Adds files that the verb writes.
     pub(crate) fn writing<'a>(self, paths: impl IntoIterator<Item = &'a PathBuf>) -> Reach {
-        self.naming(paths.into_iter().cloned().map(Named::Output))
+        self.naming(paths.into_iter().cloned().map(FileArgument::Output))
     }
 
     /// If `is_used`, refuses to forward the verb because of `what`, and says what to do `instead`.

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use remote::{Hangup, Named, ProjectFiles, ProjectUse};
+use remote::{FileArgument, Hangup, ProjectFiles, ProjectUse};
 use spec::duration::Span;
 
 use crate::arguments::reach::Reach;
@@ -259,6 +259,6 @@ impl WhyArgs {
             purpose: ProjectUse::Read,
             ..ProjectFiles::default()
         };
-        Reach::host_or_cluster().naming(name.is_none().then_some(Named::Project(project)))
+        Reach::host_or_cluster().naming(name.is_none().then_some(FileArgument::Project(project)))
     }
 }

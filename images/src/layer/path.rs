@@ -2,7 +2,7 @@
 
 /// A name from an archive as a path relative to the layer's root.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Clamped {
+pub(super) struct ClampedPath {
     /// Components joined by `/`, without `.`, `..`, empty ones, or a leading slash. Empty for the
     /// root itself.
     pub(super) path: Vec<u8>,
@@ -12,7 +12,7 @@ pub(super) struct Clamped {
 
 /// Resolves a name like a path in a root directory: `/` is the layer's root, and `..` can't leave
 /// it.
-pub(super) fn clamp(name: &[u8]) -> Clamped {
+pub(super) fn clamp(name: &[u8]) -> ClampedPath {
     let mut parts: Vec<&[u8]> = Vec::new();
     let mut escaped = false;
     for part in name.split(|byte| *byte == b'/') {
@@ -22,7 +22,7 @@ pub(super) fn clamp(name: &[u8]) -> Clamped {
             _ => parts.push(part),
         }
     }
-    Clamped {
+    ClampedPath {
         path: parts.join(&b'/'),
         escaped,
     }
@@ -106,7 +106,7 @@ mod tests {
             ("..", "", true),
             ("...", "...", false),
         ] {
-            let expected = Clamped {
+            let expected = ClampedPath {
                 path: path.as_bytes().to_vec(),
                 escaped,
             };
@@ -154,7 +154,7 @@ mod tests {
                 prop_assert!(!matches!(part, b"" | b"." | b".."));
             }
             let again = clamp(&clamped.path);
-            prop_assert_eq!(again, Clamped { path: clamped.path, escaped: false });
+            prop_assert_eq!(again, ClampedPath { path: clamped.path, escaped: false });
         }
     }
 }

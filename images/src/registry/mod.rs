@@ -82,7 +82,7 @@ pub(crate) struct BlobStream<'a> {
     response: Response,
     context: ErrorContext,
     host: String,
-    pace: transport::Pace,
+    pace: transport::TransferProgress,
     /// The response starts at the first byte, although an offset was requested.
     pub(crate) from_start: bool,
 }
@@ -313,7 +313,7 @@ impl Client {
             response,
             context,
             host,
-            pace: transport::Pace::default(),
+            pace: transport::TransferProgress::default(),
             from_start: content == RangeResponse::Complete,
         })
     }

@@ -36,7 +36,7 @@ const MIN_PROGRESS: usize = 8 << 10;
 
 /// The bytes and the waiting time since a response last made progress.
 #[derive(Default)]
-pub(super) struct Pace {
+pub(super) struct TransferProgress {
     received: usize,
     waited: Duration,
 }
@@ -187,7 +187,7 @@ impl Transport {
     pub(super) async fn chunk(
         &self,
         response: &mut Response,
-        pace: &mut Pace,
+        pace: &mut TransferProgress,
     ) -> Result<Option<Bytes>, TransportError> {
         let begun = Instant::now();
         let left = self.stall_timeout.saturating_sub(pace.waited);
@@ -198,7 +198,7 @@ impl Transport {
         pace.waited += begun.elapsed();
         pace.received += chunk.as_ref().map_or(0, Bytes::len);
         if pace.received >= MIN_PROGRESS {
-            *pace = Pace::default();
+            *pace = TransferProgress::default();
         }
         Ok(chunk)
     }
@@ -216,7 +216,7 @@ impl Transport {
             return Err(TransportError::TooLarge(limit));
         }
         let mut bytes = Vec::new();
-        let mut pace = Pace::default();
+        let mut pace = TransferProgress::default();
         while let Some(chunk) = self.chunk(&mut response, &mut pace).await? {
             if (bytes.len() + chunk.len()) as u64 > limit {
                 return Err(TransportError::TooLarge(limit));

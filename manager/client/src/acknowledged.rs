@@ -23,7 +23,7 @@ pub enum Error {
 
 /// The acknowledgements of a cluster or a host that have not expired.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Acknowledged(pub Vec<Acknowledgement>);
+pub struct Acknowledgements(pub Vec<Acknowledgement>);
 
 /// Covers the problems of one subject and kind.
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ pub struct Acknowledgement {
     pub until: Timestamp,
 }
 
-impl Acknowledged {
+impl Acknowledgements {
     /// Asks the managers for the acknowledgements of their cluster.
     pub fn of_cluster(client: &Client) -> Result<Self, Error> {
         let stored = client.get_alerting(GetAlertingRequest {})?;
@@ -101,7 +101,7 @@ mod tests {
                 false,
             ),
         ] {
-            let acknowledged = Acknowledged::parse(json, Timestamp::from_secs(second)).unwrap();
+            let acknowledged = Acknowledgements::parse(json, Timestamp::from_secs(second)).unwrap();
             let problem = Problem::new(subject, kind, "");
             assert_eq!(
                 acknowledged.until(&problem).is_some(),

@@ -35,7 +35,7 @@ pub struct NodeHosts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
     /// It has just answered in its session.
-    Answers,
+    Responding,
     /// It doesn't answer, but may only be restarting its daemon, or looking for a new leader.
     Silent,
     /// The node is down.
@@ -75,7 +75,7 @@ impl NodeHosts {
         }
 
         match presence {
-            Presence::Answers => {
+            Presence::Responding => {
                 self.add_clone(host.clone());
                 Registration::Refused
             }
@@ -96,7 +96,7 @@ impl NodeHosts {
             return false;
         };
         let has_kept_running = previous == host;
-        let both_run = presence == Presence::Answers;
+        let both_run = presence == Presence::Responding;
 
         if previous.boot_id == current.boot_id {
             has_kept_running && both_run
@@ -143,7 +143,7 @@ impl NodeHosts {
 
 #[cfg(test)]
 mod tests {
-    use super::Presence::{Answers, Down, Silent};
+    use super::Presence::{Down, Responding, Silent};
     use super::Registration::{Accepted, Postponed, Refused};
     use super::*;
 
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn a_clone_stays_refused_while_the_node_is_down() {
         let mut hosts = check(&[
-            (2, "b", Answers, Refused),
+            (2, "b", Responding, Refused),
             (2, "b", Down, Refused),
             (3, "b", Down, Refused),
             (2, "c", Down, Refused),
@@ -199,7 +199,7 @@ mod tests {
     fn a_clone_may_have_the_address_or_the_memory_of_the_node() {
         for (boot_id, address) in [(2, "a"), (1, "b")] {
             check(&[
-                (boot_id, address, Answers, Refused),
+                (boot_id, address, Responding, Refused),
                 (boot_id, address, Down, Refused),
                 (1, "a", Down, Accepted),
                 (3, "a", Silent, Accepted),
@@ -212,15 +212,15 @@ mod tests {
         check(&[
             (2, "b", Down, Accepted),
             (3, "b", Silent, Accepted),
-            (1, "a", Answers, Accepted),
+            (1, "a", Responding, Accepted),
             (3, "b", Down, Refused),
         ]);
         check(&[
             (2, "b", Down, Accepted),
-            (3, "a", Answers, Accepted),
+            (3, "a", Responding, Accepted),
             (2, "b", Down, Refused),
         ]);
         // This node has really moved, because it has not rebooted.
-        check(&[(1, "b", Silent, Accepted), (2, "a", Answers, Refused)]);
+        check(&[(1, "b", Silent, Accepted), (2, "a", Responding, Refused)]);
     }
 }

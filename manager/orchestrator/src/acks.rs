@@ -7,7 +7,7 @@ use model::{Node, NodeState, ResponseCounts};
 use store::View;
 
 /// The last counters of the nodes, by task ID and then by node ID.
-pub type Answers = BTreeMap<String, BTreeMap<String, ResponseCounts>>;
+pub type TaskResponses = BTreeMap<String, BTreeMap<String, ResponseCounts>>;
 
 /// The version of the view up to which each node has programmed the endpoints of services.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Acks {
     }
 
     /// Adds the transfers in the last counters of the nodes.
-    pub fn note_transfers(&mut self, answers: &Answers) {
+    pub fn note_transfers(&mut self, answers: &TaskResponses) {
         for (task_id, by_node) in answers {
             if by_node.values().any(|answers| answers.has_transfers) {
                 self.transferring.insert(task_id.clone());

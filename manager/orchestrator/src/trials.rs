@@ -8,7 +8,7 @@ use model::{ResponseCounts, Rollout, RolloutState, Service, Task, TrialProgress}
 use spec::Timestamp;
 use store::{Change, View};
 
-pub use crate::acks::Answers;
+pub use crate::acks::TaskResponses;
 use crate::rollout::trial::{Reading, Role, Trial, Verdict};
 use crate::service::listening::takes_connections;
 use crate::service::proof::judging_sites;
@@ -56,7 +56,7 @@ pub fn sites_to_probe(view: &View) -> BTreeSet<String> {
 }
 
 /// Adds up the counters of the tasks that serve a site; `None` if there are no such tasks.
-pub fn answers_of(view: &View, site: &Service, answers: &Answers) -> Option<ResponseCounts> {
+pub fn answers_of(view: &View, site: &Service, answers: &TaskResponses) -> Option<ResponseCounts> {
     let mut sum: Option<ResponseCounts> = None;
     for task in view.tasks_of(&site.id).filter(|task| serves(view, task)) {
         let sum = sum.get_or_insert_default();
@@ -73,7 +73,7 @@ fn rests(rollout: &Rollout) -> bool {
 
 impl Trials {
     /// Looks at all updates, and returns the changes of those whose trial has made progress.
-    pub fn look(&mut self, view: &View, answers: &Answers, now: Timestamp) -> Vec<Change> {
+    pub fn look(&mut self, view: &View, answers: &TaskResponses, now: Timestamp) -> Vec<Change> {
         let mut earlier = std::mem::take(&mut self.0);
         let mut changes = Vec::new();
 
@@ -214,7 +214,7 @@ fn readings(
     view: &View,
     updated: &Service,
     sites: &BTreeMap<String, u32>,
-    answers: &Answers,
+    answers: &TaskResponses,
 ) -> Vec<Reading> {
     let mut readings = Vec::new();
     for site in sites.keys().filter_map(|name| view.services().named(name)) {

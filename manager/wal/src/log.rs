@@ -8,7 +8,7 @@ use crate::Cipher;
 use crate::disk::{Disk, DiskFile};
 use crate::error::WalError;
 use crate::format::Kind;
-use crate::memory::{Found, Memory, Slot};
+use crate::memory::{EntryLocation, Memory, Slot};
 use crate::segments::{Repair, Segments, Start};
 
 /// Options of a log.
@@ -197,14 +197,14 @@ pub(crate) fn write<F>(memory: &Shared<F>) -> std::sync::RwLockWriteGuard<'_, Me
 
 /// Reads entries from memory and disk, in order.
 pub(crate) fn fetch<F: DiskFile>(
-    found: Vec<Found<F>>,
+    found: Vec<EntryLocation<F>>,
     cipher: &dyn Cipher,
 ) -> Result<Vec<(u64, Bytes)>, WalError> {
     found
         .into_iter()
         .map(|found| match found {
-            Found::Cached(position, bytes) => Ok((position, bytes)),
-            Found::OnDisk {
+            EntryLocation::Cached(position, bytes) => Ok((position, bytes)),
+            EntryLocation::OnDisk {
                 position,
                 file,
                 offset,

@@ -24,7 +24,7 @@ pub(crate) struct Slot {
 pub(crate) const WAITING: u32 = u32::MAX;
 
 /// Where to find an entry.
-pub(crate) enum Found<F> {
+pub(crate) enum EntryLocation<F> {
     /// The entry is in the cache.
     Cached(u64, Bytes),
     /// The entry is on disk.
@@ -197,7 +197,11 @@ impl<F> Memory<F> {
 
     /// Finds the entries of a range: at least one if there are any, and not many more than
     /// `max_bytes`.
-    pub(crate) fn find(&self, range: RangeInclusive<u64>, max_bytes: usize) -> Vec<Found<F>> {
+    pub(crate) fn find(
+        &self,
+        range: RangeInclusive<u64>,
+        max_bytes: usize,
+    ) -> Vec<EntryLocation<F>> {
         let (Some(first), Some(last)) = (self.first_index(), self.last_index()) else {
             return Vec::new();
         };
@@ -208,14 +212,14 @@ impl<F> Memory<F> {
             let at = usize::try_from(position - first).unwrap_or(usize::MAX);
             let slot = self.slots[at];
             if at >= first_cached {
-                found.push(Found::Cached(
+                found.push(EntryLocation::Cached(
                     position,
                     self.cache[at - first_cached].clone(),
                 ));
             } else if let Some(file) = self.files.get(&slot.segment) {
                 let offset = u64::from(slot.offset);
                 let length = slot.length as usize;
-                found.push(Found::OnDisk {
+                found.push(EntryLocation::OnDisk {
                     position,
                     file: file.clone(),
                     offset,

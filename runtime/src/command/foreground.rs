@@ -10,7 +10,7 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 
 use super::stdio::{QUIET, StdioForwarder};
-use crate::console::{self, Raw};
+use crate::console::{self, RawMode};
 use crate::error::{Error, Result};
 use crate::options::Terminal;
 use crate::sys::pidfd;
@@ -74,7 +74,7 @@ impl Foreground {
         };
         let raw = terminal
             .as_ref()
-            .map(|_| Raw::enter())
+            .map(|_| RawMode::enter())
             .transpose()?
             .flatten();
         if let Some(master) = &terminal {

@@ -13,7 +13,7 @@ use crate::cgroups::Cgroups;
 use crate::cluster::{self, Cluster};
 use crate::error::{Error, Result};
 use crate::host::client;
-use crate::host::protocol::{Cable, Daemon, Request};
+use crate::host::protocol::{Daemon, ImpairedLink, Request};
 use crate::labs::{Lab, Labs};
 use crate::logs::last_lines;
 use crate::plan::{LINK, Plan, SWITCH, Spec, invalid};
@@ -112,7 +112,7 @@ impl Lab {
         for node in &plan.nodes {
             if !node.link.is_perfect() {
                 let holder = client::ask(plan, &node.name, &Request::Status)?;
-                let cable = Cable {
+                let cable = ImpairedLink {
                     node: node.clone(),
                     holder: holder.status.holder,
                     prefix_len: plan.subnet.prefix_len(),

@@ -14,7 +14,7 @@ use crate::directory::Directory;
 use crate::error::{Error, Result};
 use crate::key::{self, Cipher};
 use crate::s3::S3;
-use crate::storage::{Backend, Bounded, Storage, TIMEOUT, within};
+use crate::storage::{Backend, Storage, TIMEOUT, TimeLimited, within};
 use crate::tags;
 
 /// Databases change scattered pages in place. With restic's chunks of 1 MiB, a few thousand changed
@@ -77,7 +77,7 @@ impl Place {
                 prefix,
             } => Arc::new(S3::open(&endpoint, &bucket, prefix + &name, &keys)?),
         };
-        let bounded = Arc::new(Bounded {
+        let bounded = Arc::new(TimeLimited {
             storage,
             limit: TIMEOUT,
         });

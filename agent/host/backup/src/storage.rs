@@ -61,12 +61,12 @@ pub(crate) trait Storage: Send + Sync + 'static {
 }
 
 /// A storage whose calls end within a time limit.
-pub(crate) struct Bounded {
+pub(crate) struct TimeLimited {
     pub(crate) storage: Arc<dyn Storage>,
     pub(crate) limit: Duration,
 }
 
-impl Bounded {
+impl TimeLimited {
     fn call<T: Send + 'static>(
         &self,
         path: &str,
@@ -78,7 +78,7 @@ impl Bounded {
     }
 }
 
-impl Storage for Bounded {
+impl Storage for TimeLimited {
     fn list(&self, path: &str) -> io::Result<Vec<(String, u64)>> {
         self.call(path, |storage, path| storage.list(path))
     }

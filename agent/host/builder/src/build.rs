@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use dockerfile::{Dockerfile, Input, Options, Plan, Planned};
+use dockerfile::{Dockerfile, Input, Options, Plan, PlanOutcome};
 use engine::Engine;
 use images::Platform;
 use jiff::Timestamp;
@@ -194,8 +194,8 @@ fn plan(
     let mut configs = BTreeMap::new();
     loop {
         let missing = match dockerfile::plan(file, options, &configs).map_err(mistake)? {
-            Planned::Ready(plan) => return Ok(plan),
-            Planned::NeedsImages(missing) => missing,
+            PlanOutcome::Ready(plan) => return Ok(plan),
+            PlanOutcome::NeedsImages(missing) => missing,
         };
         let engine = session.engine;
         let request = session.request;

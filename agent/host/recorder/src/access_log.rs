@@ -28,7 +28,7 @@ pub(crate) struct Chunk {
 }
 
 /// The part of the log after a position.
-pub(crate) struct Unread {
+pub(crate) struct UnreadLog {
     /// The chunks, the oldest first.
     pub(crate) chunks: Vec<Chunk>,
     /// Whether the log was rotated twice since, so that lines are gone.
@@ -70,7 +70,7 @@ impl AccessLog {
     }
 
     /// Returns the whole lines after a position.
-    pub(crate) fn after(&self, position: LogPosition) -> io::Result<Unread> {
+    pub(crate) fn after(&self, position: LogPosition) -> io::Result<UnreadLog> {
         let mut parts: Vec<Chunk> = Vec::new();
         let mut is_found = false;
         for file in &self.0 {
@@ -100,7 +100,7 @@ impl AccessLog {
             }
         }
         // After a reboot, the position is not found either, but there is only one file.
-        Ok(Unread {
+        Ok(UnreadLog {
             chunks,
             follows_loss: position.file.is_some() && !is_found && parts.len() > 1,
         })

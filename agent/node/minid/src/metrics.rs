@@ -365,7 +365,7 @@ mod tests {
     use http::{Method, StatusCode};
     use model::TaskState;
     use telemetry::metric::encode;
-    use worker::{Pulled, WorkerStats};
+    use worker::{PullCounters, WorkerStats};
 
     use super::{about_work, refusal};
 
@@ -392,7 +392,7 @@ mod tests {
             containers: 2,
             reports_acknowledged: 9,
             reports_waiting: 1,
-            pulled: Pulled {
+            pulled: PullCounters {
                 done: 3,
                 failed: 1,
                 took: Duration::from_millis(1500),

@@ -150,8 +150,8 @@ pub trait Executor: Send + Sync + 'static {
     }
 
     /// Statistics of its image pulls.
-    fn pulled(&self) -> Pulled {
-        Pulled::default()
+    fn pulled(&self) -> PullCounters {
+        PullCounters::default()
     }
 
     /// Reads a container's log.
@@ -240,7 +240,7 @@ pub struct NetworkReport {
 
 /// Counters of image pulls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Pulled {
+pub struct PullCounters {
     /// The number of successful pulls.
     pub done: u64,
     /// The number of failed pulls.

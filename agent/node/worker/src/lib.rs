@@ -65,7 +65,8 @@ pub use crate::fabric::{DesiredNetworkState, NodeHints, OverlayPath};
 pub use assigned_task::AssignedTask;
 pub use distribution::{Dial, Distribution};
 pub use executor::{
-    Container, Executor, GraceExtension, LogLine, LogOptions, Logs, NetworkReport, Pulled, Reading,
+    Container, Executor, GraceExtension, LogLine, LogOptions, Logs, NetworkReport, PullCounters,
+    Reading,
 };
 pub use failure::Failure;
 #[cfg(any(test, feature = "fake"))]

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use crate::actor::Actor;
 use crate::distribution::Distribution;
 use crate::event::Event;
-use crate::executor::{Executor, Pulled};
+use crate::executor::{Executor, PullCounters};
 use crate::fabric::{NodeHints, OverlayPath, paths};
 use crate::failure::Failure;
 use crate::state::WorkerState;
@@ -253,7 +253,7 @@ pub struct WorkerStats {
     /// Statuses that they have not.
     pub reports_waiting: u64,
     /// Images that were pulled since it began.
-    pub pulled: Pulled,
+    pub pulled: PullCounters,
     /// The state version that kernel, resolver and proxy have applied; 0 for none.
     pub programmed: u64,
     /// Programming failures since it started.

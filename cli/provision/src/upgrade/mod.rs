@@ -12,7 +12,7 @@ use api::v1::{
     GetClusterRequest, GetNodeRequest, ListNodesRequest, ListProblemsRequest, ListServicesRequest,
     ListVolumesRequest, NodeView, UpdateNodeRequest, host_reply,
 };
-use client::acknowledged::Acknowledged;
+use client::acknowledged::Acknowledgements;
 use client::{Client, Endpoint};
 use console::warn;
 use diagnosis::Problem;
@@ -240,7 +240,7 @@ impl Upgrade {
 
     fn health(&self) -> Result<Health, Error> {
         let client = self.client()?;
-        let accepted = Acknowledged::of_cluster(&client)?;
+        let accepted = Acknowledgements::of_cluster(&client)?;
         let list: Vec<Problem> = client.list_problems(ListProblemsRequest::default())?.into();
         let (acknowledged, problems) = list
             .into_iter()

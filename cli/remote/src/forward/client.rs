@@ -14,7 +14,7 @@ use nix::sys::signal::Signal;
 use super::frame::{Control, ERRORS, Frame, INPUT, OUTPUT, REQUESTS, Sender, Start, is_greeted};
 use crate::caller::{Caller, Outbox};
 use crate::page::PageOffer;
-use crate::{Error, Named};
+use crate::{Error, FileArgument};
 use client::{ssh, variable};
 use console::print_error;
 use console::raw::RawMode;
@@ -29,7 +29,7 @@ const INPUT_WINDOW: usize = 32;
 #[derive(Debug, Default)]
 pub struct Forwarding {
     /// The paths of this machine that its command line names.
-    pub files: Vec<Named>,
+    pub files: Vec<FileArgument>,
     /// Whether the other host may ask for the registry credentials of this machine.
     pub shares_logins: bool,
     /// What happens to it if this machine disappears.

@@ -2,7 +2,7 @@
 //!
 //! The patterns list every option, so that a new one does not compile until it is judged here.
 
-use remote::{Hangup, Named, ProjectFiles, ProjectUse};
+use remote::{FileArgument, Hangup, ProjectFiles, ProjectUse};
 
 use super::containers::{
     AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, ProcessArgs, RunArgs,
@@ -48,9 +48,10 @@ impl ComposeArgs {
 impl ComposeCommand {
     fn reach(&self, project: &ProjectArgs) -> Reach {
         let using = |purpose, services: &[String]| {
-            Reach::host().naming([Named::Project(project.files(purpose, services))])
+            Reach::host().naming([FileArgument::Project(project.files(purpose, services))])
         };
-        let on_application = |files| Reach::host_or_cluster().naming([Named::Project(files)]);
+        let on_application =
+            |files| Reach::host_or_cluster().naming([FileArgument::Project(files)]);
         let selecting = || on_application(project.files(ProjectUse::Select, &[]));
         let starting = |services: &[String]| {
             on_application(project.files(ProjectUse::Start, services)).with_logins()
@@ -361,7 +362,7 @@ impl ComposeCommand {
                 _obsolete: _,
                 services,
             }) => using(ProjectUse::Build, services)
-                .naming(ssh.iter().cloned().map(Named::Agent))
+                .naming(ssh.iter().cloned().map(FileArgument::Agent))
                 .with_logins()
                 .on_hangup(Hangup::Undo),
             Self::Pull(PullArgs {
@@ -411,7 +412,9 @@ impl ComposeCommand {
                 names,
             }) => Reach::no_host()
                 .forwarded_by_client()
-                .naming([Named::Project(project.files(ProjectUse::Read, names))])
+                .naming([FileArgument::Project(
+                    project.files(ProjectUse::Read, names),
+                )])
                 .writing(output)
                 .refusing(*environment, "--environment", "use --variables"),
             Self::Ls(LsArgs {

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use remote::{Hangup, Named};
+use remote::{FileArgument, Hangup};
 
 use super::ContainerCommand;
 use super::access::{AttachArgs, CommitArgs, CopyArgs, CpArgs, ExecArgs, ExportArgs};
@@ -311,7 +311,7 @@ impl Options {
             .failing_with(125)
             .reading(env_files)
             .reading(label_files)
-            .naming(Named::seccomp_filters(security_opt))
+            .naming(FileArgument::seccomp_filters(security_opt))
             .refusing(
                 cidfile.is_some(),
                 "--cidfile",
@@ -322,13 +322,13 @@ impl Options {
 
 impl CopyArgs {
     /// Returns the files of a copy with these options.
-    pub(crate) fn files(&self, source: &Path, target: &Path) -> Named {
+    pub(crate) fn files(&self, source: &Path, target: &Path) -> FileArgument {
         let Self {
             archive,
             follow_link,
             quiet: _,
         } = self;
-        Named::Copy {
+        FileArgument::Copy {
             source: source.to_owned(),
             target: target.to_owned(),
             follow_link: *follow_link,

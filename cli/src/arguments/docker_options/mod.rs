@@ -3,7 +3,7 @@
 
 /// What an option is to us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(super) enum MissingReason {
     /// It would mean something here.
     Refused,
     /// It means nothing on Linux, or without Docker's daemon.
@@ -13,83 +13,83 @@ pub(super) enum Missing {
 const CREATING: &[&str] = &["run", "create"];
 
 /// The verbs, the options, and the explanation.
-const MISSING: &[(&[&str], &[&str], Missing, &str)] = &[
+const MISSING: &[(&[&str], &[&str], MissingReason, &str)] = &[
     (
         &["create"],
         &["-a", "--attach"],
-        Missing::NotApplicable,
+        MissingReason::NotApplicable,
         "streams are attached at the start; use `minictl start -a CONTAINER`",
     ),
     (
         CREATING,
         &["--cpu-count", "--cpu-percent"],
-        Missing::NotApplicable,
+        MissingReason::NotApplicable,
         "it is for Windows containers; use --cpus",
     ),
     (
         CREATING,
         &["--io-maxbandwidth", "--io-maxiops"],
-        Missing::NotApplicable,
+        MissingReason::NotApplicable,
         "it is for Windows containers; use --device-read-bps, --device-write-bps, --device-read-iops or --device-write-iops",
     ),
     (
         CREATING,
         &["--isolation"],
-        Missing::NotApplicable,
+        MissingReason::NotApplicable,
         "it is for Windows containers; use --userns auto or --runtime for stronger isolation",
     ),
     (
         CREATING,
         &["--kernel-memory"],
-        Missing::NotApplicable,
+        MissingReason::NotApplicable,
         "Linux no longer limits kernel memory separately; use --memory, which includes it",
     ),
     (
         CREATING,
         &["--storage-opt"],
-        Missing::Refused,
+        MissingReason::Refused,
         "the writable layer has no size limit; use --read-only with --tmpfs /DIR:size=1g, or with a volume on a file system of its own",
     ),
     (
         CREATING,
         &["--use-api-socket"],
-        Missing::NotApplicable,
+        MissingReason::NotApplicable,
         "mount the socket of minictl docker-socket with -v /run/docker.sock:/var/run/docker.sock",
     ),
     (
         &["exec"],
         &["--detach-keys"],
-        Missing::Refused,
+        MissingReason::Refused,
         "all keys go to the command, and its terminal ends with `minictl exec`; use --detach, or tmux in the container, for a command that should stay",
     ),
     (
         &["compose build"],
         &["--check"],
-        Missing::Refused,
+        MissingReason::Refused,
         "the builder has no lint rules; a build reports the errors of a Dockerfile",
     ),
     (
         &["compose build"],
         &["--print"],
-        Missing::NotApplicable,
+        MissingReason::NotApplicable,
         "builds don't go through a bake file; use `minictl compose config --format json`",
     ),
     (
         &["compose build"],
         &["-m", "--memory"],
-        Missing::Refused,
+        MissingReason::Refused,
         "builds have no memory limit, as with BuildKit; remove this option",
     ),
     (
         &["compose config"],
         &["--hash"],
-        Missing::Refused,
+        MissingReason::Refused,
         "each container has its own hash, so a service has none; use `minictl up --dry-run` to see what has changed",
     ),
 ];
 
 /// Why a verb doesn't have an option. `path` is the command without `minictl`.
-pub(super) fn missing(path: &str, option: &str) -> Option<(Missing, &'static str)> {
+pub(super) fn missing(path: &str, option: &str) -> Option<(MissingReason, &'static str)> {
     let verb = path.strip_prefix("container ").unwrap_or(path);
     let mut rows = MISSING.iter();
     let row = rows.find(|(verbs, options, ..)| verbs.contains(&verb) && options.contains(&option));

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use clap::Parser;
 
-use super::{Missing, missing};
+use super::{MissingReason, missing};
 use crate::arguments::line::{Command, CommandLine};
 use crate::arguments::{command_of, message};
 use crate::commands::container::request;
@@ -169,8 +169,8 @@ fn try_option(verb: &str, (long, letter): &Name) -> (&'static str, String) {
             );
         }
         let status = match missing {
-            Missing::Refused => "refused",
-            Missing::NotApplicable => "not applicable",
+            MissingReason::Refused => "refused",
+            MissingReason::NotApplicable => "not applicable",
         };
         return (status, explanation.to_owned());
     }

@@ -2,7 +2,7 @@
 //!
 //! The patterns list every option, so that a new one does not compile until it is judged here.
 
-use remote::{BuildFiles, Hangup, Named};
+use remote::{BuildFiles, FileArgument, Hangup};
 
 use super::ImageCommand;
 use super::build::BuildArgs;
@@ -50,7 +50,7 @@ impl ImageCommand {
                 input,
                 platform: _,
                 quiet: _,
-            }) => Reach::host().naming(input.clone().map(Named::Archive)),
+            }) => Reach::host().naming(input.clone().map(FileArgument::Archive)),
             Self::History(HistoryArgs {
                 human: _,
                 quiet: _,
@@ -74,7 +74,7 @@ impl ImageCommand {
                 platform: _,
                 file,
                 name: _,
-            }) => Reach::host().naming([Named::Archive(file.clone())]),
+            }) => Reach::host().naming([FileArgument::Archive(file.clone())]),
             Self::Prune(PruneArgs {
                 all: _,
                 filters: _,
@@ -133,8 +133,8 @@ impl BuildArgs {
         Reach::host()
             .with_logins()
             .on_hangup(Hangup::Undo)
-            .naming([Named::Build(files)])
-            .naming(ssh.iter().cloned().map(Named::Agent))
+            .naming([FileArgument::Build(files)])
+            .naming(ssh.iter().cloned().map(FileArgument::Agent))
             .writing(iidfile)
             .writing(metadata_file)
     }

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use remote::Named;
+use remote::FileArgument;
 
 use super::VolumeCommand;
 use super::backups::{
@@ -105,7 +105,7 @@ impl VolumeCommand {
                 let is_file = target != Path::new("-");
                 repository
                     .reach()
-                    .naming(is_file.then(|| Named::NewOutput(target.clone())))
+                    .naming(is_file.then(|| FileArgument::NewOutput(target.clone())))
             }
             Self::Restore(RestoreArgs {
                 choice: ChoiceArgs { at: _, backup: _ },

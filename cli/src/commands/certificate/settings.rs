@@ -4,7 +4,7 @@ use std::path::Path;
 
 use api::v1::CertificatesRequest;
 use model::AcmeSettings;
-use remote::{Caller, Named};
+use remote::{Caller, FileArgument};
 
 use super::scope::{Scope, ScopeArgs};
 use crate::arguments::reach::Reach;
@@ -75,7 +75,7 @@ impl Args {
         } = self;
         let paths = [ca_file, eab_file, dns_key_file].into_iter().flatten();
         let paths = paths.filter(|path| !path.is_empty());
-        Reach::host_or_cluster().naming(paths.map(|path| Named::SmallFile(path.into())))
+        Reach::host_or_cluster().naming(paths.map(|path| FileArgument::SmallFile(path.into())))
     }
 }
 

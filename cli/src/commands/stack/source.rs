@@ -8,7 +8,7 @@ use client::Client;
 use compose::Request;
 use console::warn;
 use model::{ServiceSpec, StackSpec};
-use remote::{Caller, Named, ProjectFiles, ProjectUse, compose_files};
+use remote::{Caller, FileArgument, ProjectFiles, ProjectUse, compose_files};
 use tonic::Code;
 
 use super::files::{DataFiles, Sender};
@@ -159,7 +159,7 @@ impl DeployArgs {
         Reach::cluster()
             .forwarded_by_client()
             .with_logins()
-            .naming([Named::Project(ProjectFiles {
+            .naming([FileArgument::Project(ProjectFiles {
                 purpose: ProjectUse::Deploy,
                 files: compose_files.clone(),
                 env_files: env_files.clone(),

@@ -1,7 +1,7 @@
 //! `minictl system doctor`: prints the lists of problems of this host and its cluster.
 
 use checkup::Daemon;
-use client::acknowledged::Acknowledged;
+use client::acknowledged::Acknowledgements;
 use diagnosis::{Kind, Problem, Subject};
 use serde_json::{Value, json};
 
@@ -64,7 +64,9 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
         let client = invocation.client()?;
         match problems::of_cluster(&client, true) {
             Ok(mut of_cluster) => {
-                mark_acknowledged(&mut of_cluster, || Ok(Acknowledged::of_cluster(&client)?));
+                mark_acknowledged(&mut of_cluster, || {
+                    Ok(Acknowledgements::of_cluster(&client)?)
+                });
                 list.extend(of_cluster);
             }
             Err(failure) => list.push(Problem::new(
@@ -78,7 +80,10 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
 }
 
 /// Adds to the cause of each acknowledged problem for how long it still is.
-fn mark_acknowledged(list: &mut [Problem], load: impl FnOnce() -> Result<Acknowledged, Failure>) {
+fn mark_acknowledged(
+    list: &mut [Problem],
+    load: impl FnOnce() -> Result<Acknowledgements, Failure>,
+) {
     if !list.iter().any(Problem::needs_action) {
         return;
     }

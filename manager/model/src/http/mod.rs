@@ -1,20 +1,20 @@
 //! Labels of a service that configure HTTP routing.
 
-mod answers;
 mod conflict;
 mod invalid_value;
 mod labels;
 mod options;
 pub mod path;
+mod responses;
 mod users;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use answers::ResponseCounts;
 pub use conflict::{Conflict, Site};
 pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
+pub use responses::ResponseCounts;
 pub use users::{UsersError, users};
 
 use invalid_value::InvalidValue;

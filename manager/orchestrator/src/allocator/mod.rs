@@ -41,7 +41,7 @@ pub fn allocate(view: &View, now: Timestamp) -> Plan {
     let mut plan = Plan::default();
     let hosts = HostRanges::of(view);
     let mut networks = networks::allocate(view, &hosts);
-    let mut shortages = slices::Shortages::new();
+    let mut shortages = slices::AddressShortages::new();
     if !networks.is_empty() {
         numbers::allocate(view, &mut plan);
         shortages = slices::allocate(view, &mut networks, now, &mut plan);

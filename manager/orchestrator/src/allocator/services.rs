@@ -11,13 +11,18 @@ use store::{Change, View};
 
 use super::networks::{Networks, ids_by_name};
 use super::ports::{Ports, kept_ports};
-use super::slices::{self, Shortages};
+use super::slices::{self, AddressShortages};
 use super::{attach_ingress, attached_networks, find_network, is_published, publishes};
 use crate::Plan;
 
 /// Allocates addresses and ports to services. The plan contains those whose allocation or `error`
 /// changes.
-pub(super) fn allocate(view: &View, networks: &Networks, shortages: &Shortages, plan: &mut Plan) {
+pub(super) fn allocate(
+    view: &View,
+    networks: &Networks,
+    shortages: &AddressShortages,
+    plan: &mut Plan,
+) {
     let mut services: Vec<&Arc<Service>> = view
         .services()
         .iter()

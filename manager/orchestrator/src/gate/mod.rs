@@ -16,11 +16,11 @@ use condition::DependencyStatus;
 
 pub(crate) mod condition;
 #[cfg(test)]
+mod condition_tests;
+#[cfg(test)]
 mod deadline;
 #[cfg(test)]
-mod points;
-#[cfg(test)]
-pub(crate) mod scene;
+pub(crate) mod test_cluster;
 #[cfg(test)]
 mod tests;
 

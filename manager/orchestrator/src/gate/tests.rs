@@ -4,17 +4,17 @@ use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};
 use model::{Latch, TaskState};
 
 use super::clock;
-use super::scene::{Scene, job, on, replicas, state};
+use super::test_cluster::{TestCluster, job, on, replicas, state};
 
 #[test]
 fn everything_that_is_waited_for_is_named() {
-    let mut scene = Scene::new();
-    scene.service("db", |db| db.spec.mode = replicas(2));
-    scene.service("migrate", |migrate| {
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |db| db.spec.mode = replicas(2));
+    cluster.service("migrate", |migrate| {
         (migrate.spec.mode, migrate.job_iteration) = (job(1), 1);
     });
-    scene.service("cache", |_| {});
-    scene.service("web", |web| {
+    cluster.service("cache", |_| {});
+    cluster.service("web", |web| {
         web.spec.depends_on = vec![
             on("db", Healthy),
             on("migrate", CompletedSuccessfully),
@@ -22,9 +22,9 @@ fn everything_that_is_waited_for_is_named() {
             on("queue", Started),
         ];
     });
-    scene.task("db", 1, |_| {});
-    scene.task("cache", 1, |_| {});
-    let gate = scene.gate("web");
+    cluster.task("db", 1, |_| {});
+    cluster.task("cache", 1, |_| {});
+    let gate = cluster.gate("web");
     assert_eq!(
         gate.waiting.expect("a wait").message,
         "db service_healthy 1/2, migrate service_completed_successfully 0/1, queue service_started (no such service)"
@@ -33,35 +33,35 @@ fn everything_that_is_waited_for_is_named() {
 
 #[test]
 fn all_dependencies_count_at_the_same_moment() {
-    let mut scene = Scene::new();
-    scene.service("db", |_| {});
-    scene.service("cache", |_| {});
-    scene.service("web", |web| {
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |_| {});
+    cluster.service("cache", |_| {});
+    cluster.service("web", |web| {
         web.spec.depends_on = vec![on("db", Healthy), on("cache", Healthy)];
     });
-    scene.task("db", 1, |_| {});
-    assert_eq!(scene.update_gate("web").latches, []);
-    scene.tasks("db", state(TaskState::Failed));
-    scene.task("cache", 1, |_| {});
-    assert!(!scene.update_gate("web").open);
-    scene.task("db", 1, |_| {});
-    let gate = scene.update_gate("web");
+    cluster.task("db", 1, |_| {});
+    assert_eq!(cluster.update_gate("web").latches, []);
+    cluster.tasks("db", state(TaskState::Failed));
+    cluster.task("cache", 1, |_| {});
+    assert!(!cluster.update_gate("web").open);
+    cluster.task("db", 1, |_| {});
+    let gate = cluster.update_gate("web");
     assert!(gate.open);
     let judged: Vec<u64> = gate.latches.iter().map(|latch| latch.judged_at).collect();
-    assert_eq!(judged, [scene.state.version() - 1; 2]);
+    assert_eq!(judged, [cluster.state.version() - 1; 2]);
 }
 
 #[test]
 fn a_service_without_dependencies_waits_for_nothing() {
-    let mut scene = Scene::new();
-    scene.service("web", |web| {
+    let mut cluster = TestCluster::new();
+    cluster.service("web", |web| {
         web.latches = vec![Latch {
             dependency: "blog_db".into(),
             revision: 1,
             ..Latch::default()
         }];
     });
-    let gate = scene.gate("web");
+    let gate = cluster.gate("web");
     assert!(gate.open);
     assert_eq!(
         (gate.latches, gate.waiting, gate.next_check),
@@ -77,34 +77,34 @@ fn latches_of_revisions_that_can_come_back_are_kept() {
         dependency_revision: 1,
         ..Latch::default()
     };
-    let mut scene = Scene::new();
-    scene.service("db", |_| {});
-    scene.service("web", |web| {
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |_| {});
+    cluster.service("web", |web| {
         web.spec.depends_on = vec![on("db", Healthy)];
         web.latches = vec![latch(1)];
     });
-    scene.task("web", 1, |_| {});
-    scene.update("web");
-    let gate = scene.update_gate("web");
+    cluster.task("web", 1, |_| {});
+    cluster.update("web");
+    let gate = cluster.update_gate("web");
     assert!(!gate.open);
     assert_eq!(gate.latches, [latch(1)]);
     // Back to what was let through before.
-    scene.edit("web", |web| web.revision = 1);
-    assert!(scene.gate("web").open);
-    scene.edit("web", |web| web.revision = 2);
-    scene.update("web");
-    assert_eq!(scene.gate("web").latches, []);
+    cluster.edit("web", |web| web.revision = 1);
+    assert!(cluster.gate("web").open);
+    cluster.edit("web", |web| web.revision = 2);
+    cluster.update("web");
+    assert_eq!(cluster.gate("web").latches, []);
 }
 
 #[test]
 fn looking_twice_changes_nothing() {
-    let mut scene = Scene::new();
-    scene.service("db", |_| {});
-    scene.service("web", |web| web.spec.depends_on = vec![on("db", Healthy)]);
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |_| {});
+    cluster.service("web", |web| web.spec.depends_on = vec![on("db", Healthy)]);
     for _ in 0..2 {
-        let first = scene.update_gate("web");
-        assert_eq!(scene.gate("web"), first);
-        scene.task("db", 1, |_| {});
+        let first = cluster.update_gate("web");
+        assert_eq!(cluster.gate("web"), first);
+        cluster.task("db", 1, |_| {});
     }
 }
 

@@ -12,6 +12,8 @@ use crate::plan::{Ids, Plan};
 use crate::{data, release, volumes};
 
 mod dependencies;
+#[cfg(test)]
+mod dependency_tests;
 mod deploy;
 mod error;
 mod feasible;
@@ -21,7 +23,7 @@ mod objects;
 mod outcome;
 mod plan;
 #[cfg(test)]
-mod points;
+mod port_tests;
 mod records;
 mod removal;
 mod secrets;

@@ -14,7 +14,7 @@ use model::{Deployment, DeploymentOutcome, RolloutState, Service, ServiceSpec};
 use spec::Timestamp;
 use store::{Change, View};
 
-use super::traffic::{Answers, SiteCount, SiteWatch};
+use super::traffic::{SiteCount, SiteHealth, SiteWatch};
 use super::{history, records};
 use crate::release::is_skipped;
 use crate::rollout::trial::{Verdict, margin_of};
@@ -128,8 +128,8 @@ impl OutcomeTracker {
                 }
 
                 match watch.answers() {
-                    Answers::Unknown if tasks_work => ending = None,
-                    Answers::Failing if tasks_work => failing.push(format!(
+                    SiteHealth::Unknown if tasks_work => ending = None,
+                    SiteHealth::Failing if tasks_work => failing.push(format!(
                         "{}: its tasks run, but its requests keep failing",
                         site.spec.name
                     )),

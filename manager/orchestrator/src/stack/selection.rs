@@ -61,25 +61,28 @@ fn share_files(service: &mut ServiceSpec, selected: &[ServiceSpec]) {
 
 #[cfg(test)]
 mod tests {
-    use crate::gate::scene::Scene;
+    use crate::gate::test_cluster::TestCluster;
     use crate::stack::records::newest;
     use crate::stack::tests::{known, service, stack, up};
 
     #[test]
     fn other_services_stay_as_they_are_and_are_recorded() {
-        let mut scene = Scene::new();
+        let mut cluster = TestCluster::new();
         let mut web = service("web");
-        up(&mut scene, &stack(vec![service("db"), web.clone()]));
+        up(&mut cluster, &stack(vec![service("db"), web.clone()]));
 
         web.task.container.env.push("TOKEN=secret".into());
         let mut spec = stack(vec![web]);
         spec.untouched = vec!["shop_db".into(), "shop_new".into()];
         spec.prune = true;
-        assert_eq!(up(&mut scene, &spec), ["update service shop_web in wave 1"]);
+        assert_eq!(
+            up(&mut cluster, &spec),
+            ["update service shop_web in wave 1"]
+        );
 
         spec.commit = "1a2b3c4".into();
-        assert!(up(&mut scene, &spec).is_empty());
-        let record = newest(&scene.state, &known(&scene).id).unwrap();
+        assert!(up(&mut cluster, &spec).is_empty());
+        let record = newest(&cluster.state, &known(&cluster).id).unwrap();
         assert_eq!((record.number, record.spec.services.len()), (2, 2));
         assert_eq!(record.changes, ["web: env"]);
     }

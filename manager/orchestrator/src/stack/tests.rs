@@ -1,13 +1,12 @@
 use model::{
-    ConfigSpec, DeploymentOutcome, FileReference, NetworkAttachment, NetworkSpec, PortSpec,
-    Rollout, RolloutState, SecretSpec, ServiceSpec, Stack, StackSpec, TaskState,
+    ConfigSpec, DeploymentOutcome, FileReference, NetworkAttachment, NetworkSpec, Rollout,
+    RolloutState, SecretSpec, ServiceSpec, Stack, StackSpec, TaskState,
 };
 
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, deploy, reconcile, roll_back, running,
 };
-use crate::allocator;
-use crate::gate::scene::{Scene, replicas};
+use crate::gate::test_cluster::{TestCluster, replicas};
 
 /// A service of the stack `shop`.
 pub(super) fn service(name: &str) -> ServiceSpec {
@@ -28,49 +27,52 @@ pub(super) fn stack(services: Vec<ServiceSpec>) -> StackSpec {
     }
 }
 
-pub(super) fn plan(scene: &mut Scene, spec: &StackSpec) -> Result<DeploymentPlan, StackError> {
-    scene.ask(|state, now, ids| deploy(state, spec, "stack up", now, ids))
+pub(super) fn plan(
+    cluster: &mut TestCluster,
+    spec: &StackSpec,
+) -> Result<DeploymentPlan, StackError> {
+    cluster.ask(|state, now, ids| deploy(state, spec, "stack up", now, ids))
 }
 
 /// What a deployment did.
-pub(super) fn up(scene: &mut Scene, spec: &StackSpec) -> Vec<String> {
-    let deploy = plan(scene, spec).expect("a deployment");
-    scene.apply(deploy.changes);
+pub(super) fn up(cluster: &mut TestCluster, spec: &StackSpec) -> Vec<String> {
+    let deploy = plan(cluster, spec).expect("a deployment");
+    cluster.apply(deploy.changes);
     told(&deploy.planned)
 }
 
-pub(super) fn known(scene: &Scene) -> Stack {
-    let stack = scene.state.stacks().named("shop").expect("the stack");
+pub(super) fn known(cluster: &TestCluster) -> Stack {
+    let stack = cluster.state.stacks().named("shop").expect("the stack");
     (**stack).clone()
 }
 
 /// Lets the managers carry on with the stack, services that go included, until nothing changes.
-pub(super) fn carry_on(scene: &mut Scene) {
-    let id = known(scene).id;
+pub(super) fn carry_on(cluster: &mut TestCluster) {
+    let id = known(cluster).id;
     for _ in 0..20 {
-        let services = scene.state.services_of(&id);
+        let services = cluster.state.services_of(&id);
         let going: Vec<String> = services
             .filter(|service| service.removing)
             .map(|service| service.id.clone())
             .collect();
         for service in going {
-            scene.reconcile(&service);
+            cluster.reconcile(&service);
         }
-        let plan = reconcile(&scene.state, &id, scene.now);
+        let plan = reconcile(&cluster.state, &id, cluster.now);
         if plan.is_empty() {
             return;
         }
-        scene.apply(plan.changes);
+        cluster.apply(plan.changes);
     }
     panic!("the stack comes to no rest");
 }
 
 /// Records that the newest deployment has succeeded.
-fn succeed(scene: &mut Scene) {
-    let newest = super::records::newest(&scene.state, &known(scene).id);
+fn succeed(cluster: &mut TestCluster) {
+    let newest = super::records::newest(&cluster.state, &known(cluster).id);
     let mut record = newest.expect("a deployment").clone();
     record.set_outcome(DeploymentOutcome::Succeeded);
-    scene.apply(vec![store::Change::update(record)]);
+    cluster.apply(vec![store::Change::update(record)]);
 }
 
 fn told(planned: &[PlannedChange]) -> Vec<String> {
@@ -145,10 +147,10 @@ fn whole(version: &str) -> StackSpec {
 
 #[test]
 fn the_same_twice_changes_nothing() {
-    let mut scene = Scene::new();
+    let mut cluster = TestCluster::new();
     let spec = whole("a");
     assert_eq!(
-        up(&mut scene, &spec),
+        up(&mut cluster, &spec),
         [
             "create network shop_front",
             "create secret shop_key-a",
@@ -156,8 +158,8 @@ fn the_same_twice_changes_nothing() {
             "create service shop_web in wave 1",
         ]
     );
-    assert_eq!(known(&scene).deployment, 1);
-    let again = plan(&mut scene, &spec).expect("a deployment");
+    assert_eq!(known(&cluster).deployment, 1);
+    let again = plan(&mut cluster, &spec).expect("a deployment");
     assert_eq!(
         (again.changes, again.planned, again.deployment),
         (vec![], vec![], 1)
@@ -166,17 +168,17 @@ fn the_same_twice_changes_nothing() {
 
 #[test]
 fn a_deployment_is_recorded_without_its_secrets() {
-    let mut scene = Scene::new();
-    up(&mut scene, &whole("a"));
-    let id = known(&scene).id;
-    let kept = scene
+    let mut cluster = TestCluster::new();
+    up(&mut cluster, &whole("a"));
+    let id = known(&cluster).id;
+    let kept = cluster
         .state
         .deployments_of(&id)
         .next()
         .expect("a deployment");
     assert_eq!((kept.number, kept.reason.as_str()), (1, "stack up"));
     assert!(kept.spec.secrets[0].data.is_empty() && kept.spec.configs[0].data.is_empty());
-    let secrets = scene.state.secrets();
+    let secrets = cluster.state.secrets();
     let secret = secrets.named("shop_key-a").expect("the secret");
     assert_eq!(&secret.spec.data[..], b"a");
     assert_eq!(secret.spec.labels, StackSpec::labels("shop"));
@@ -184,78 +186,84 @@ fn a_deployment_is_recorded_without_its_secrets() {
 
 #[test]
 fn only_what_differs_is_changed() {
-    let mut scene = Scene::new();
+    let mut cluster = TestCluster::new();
     let mut spec = stack(vec![service("db"), service("web")]);
-    up(&mut scene, &spec);
+    up(&mut cluster, &spec);
     spec.services[1].task.container.image = "web:2".into();
-    let deploy = plan(&mut scene, &spec).expect("a deployment");
+    let deploy = plan(&mut cluster, &spec).expect("a deployment");
     assert_eq!(told(&deploy.planned), ["update service shop_web in wave 1"]);
     assert_eq!(deploy.planned[0].details, ["image: web:1 -> web:2"]);
-    scene.apply(deploy.changes);
+    cluster.apply(deploy.changes);
     spec.services[0].mode = replicas(3);
-    assert_eq!(up(&mut scene, &spec), ["adjust service shop_db in wave 1"]);
-    assert_eq!(known(&scene).deployment, 3);
+    assert_eq!(
+        up(&mut cluster, &spec),
+        ["adjust service shop_db in wave 1"]
+    );
+    assert_eq!(known(&cluster).deployment, 3);
 
     // Not named, not pruned: it stays, and the next deployment knows it no more.
     spec.services.remove(0);
-    assert_eq!(up(&mut scene, &spec), [""; 0]);
-    assert_eq!(known(&scene).deployment, 4);
+    assert_eq!(up(&mut cluster, &spec), [""; 0]);
+    assert_eq!(known(&cluster).deployment, 4);
     spec.prune = true;
-    assert_eq!(up(&mut scene, &spec), ["remove service shop_db"]);
-    assert_eq!(up(&mut scene, &spec), [""; 0]);
+    assert_eq!(up(&mut cluster, &spec), ["remove service shop_db"]);
+    assert_eq!(up(&mut cluster, &spec), [""; 0]);
     // As long as it is on its way nothing takes its name.
     spec.services.push(service("db"));
-    let error = plan(&mut scene, &spec).expect_err("it is being removed");
+    let error = plan(&mut cluster, &spec).expect_err("it is being removed");
     assert_eq!(
         error.to_string(),
         "service `shop_db` is being removed; wait until it is gone, then try again"
     );
-    carry_on(&mut scene);
-    assert_eq!(up(&mut scene, &spec), ["create service shop_db in wave 1"]);
+    carry_on(&mut cluster);
+    assert_eq!(
+        up(&mut cluster, &spec),
+        ["create service shop_db in wave 1"]
+    );
 }
 
 #[test]
 fn a_network_goes_when_nothing_is_attached_to_it_any_more() {
-    let mut scene = Scene::new();
+    let mut cluster = TestCluster::new();
     let mut spec = whole("a");
-    up(&mut scene, &spec);
+    up(&mut cluster, &spec);
     spec.networks.clear();
     spec.services[0].task.networks.clear();
     spec.prune = true;
     assert_eq!(
-        up(&mut scene, &spec),
+        up(&mut cluster, &spec),
         [
             "update service shop_web in wave 1",
             "remove network shop_front"
         ]
     );
-    assert_eq!(up(&mut scene, &spec), [""; 0]);
-    carry_on(&mut scene);
-    let networks = |scene: &Scene| scene.state.networks().len();
-    assert_eq!(networks(&scene), 1, "its old revision may run still");
+    assert_eq!(up(&mut cluster, &spec), [""; 0]);
+    carry_on(&mut cluster);
+    let networks = |cluster: &TestCluster| cluster.state.networks().len();
+    assert_eq!(networks(&cluster), 1, "its old revision may run still");
     spec.services.clear();
-    up(&mut scene, &spec);
-    carry_on(&mut scene);
-    assert_eq!(networks(&scene), 0);
+    up(&mut cluster, &spec);
+    carry_on(&mut cluster);
+    assert_eq!(networks(&cluster), 0);
 }
 
 #[test]
 fn another_content_is_another_secret_and_old_ones_go_when_nothing_can_come_back_to_them() {
-    let mut scene = Scene::new();
-    up(&mut scene, &whole("a"));
+    let mut cluster = TestCluster::new();
+    up(&mut cluster, &whole("a"));
     assert_eq!(
-        up(&mut scene, &whole("b")),
+        up(&mut cluster, &whole("b")),
         [
             "create secret shop_key-b",
             "create config shop_conf-b",
             "update service shop_web in wave 1",
         ]
     );
-    let id = known(&scene).id;
+    let id = known(&cluster).id;
     for number in 3..=11 {
         let mut spec = whole("b");
         spec.services[0].mode = replicas(number);
-        let done = up(&mut scene, &spec);
+        let done = up(&mut cluster, &spec);
         assert_eq!(done[0], "adjust service shop_web in wave 1");
         // With the tenth after it the first deployment is forgotten, and what only that one named.
         let rest = if number == 11 {
@@ -265,7 +273,7 @@ fn another_content_is_another_secret_and_old_ones_go_when_nothing_can_come_back_
         };
         assert_eq!(done[1..], *rest, "{number}");
     }
-    let mut kept: Vec<u64> = scene
+    let mut kept: Vec<u64> = cluster
         .state
         .deployments_of(&id)
         .map(|deployment| deployment.number)
@@ -273,21 +281,21 @@ fn another_content_is_another_secret_and_old_ones_go_when_nothing_can_come_back_
     kept.sort_unstable();
     assert_eq!(kept, (2..=11).collect::<Vec<u64>>());
     // Tasks of revision 1 may run still.
-    assert!(scene.state.secrets().named("shop_key-a").is_some());
-    let web = scene
+    assert!(cluster.state.secrets().named("shop_key-a").is_some());
+    let web = cluster
         .state
         .services()
         .named("shop_web")
         .expect("the service")
         .clone();
-    let first = scene
+    let first = cluster
         .state
         .revision(&web.id, 1)
         .expect("a revision")
         .clone();
-    scene.apply(vec![store::Change::remove(&*first)]);
+    cluster.apply(vec![store::Change::remove(&*first)]);
     assert_eq!(
-        up(&mut scene, &whole("b")),
+        up(&mut cluster, &whole("b")),
         [
             "adjust service shop_web in wave 1",
             "remove secret shop_key-a",
@@ -297,30 +305,32 @@ fn another_content_is_another_secret_and_old_ones_go_when_nothing_can_come_back_
 
 #[test]
 fn names_that_are_taken_are_refused() {
-    let taken = |spec: &StackSpec, set: fn(&mut Scene)| {
-        let mut scene = Scene::new();
-        set(&mut scene);
-        plan(&mut scene, spec).expect_err("it is taken").to_string()
+    let taken = |spec: &StackSpec, set: fn(&mut TestCluster)| {
+        let mut cluster = TestCluster::new();
+        set(&mut cluster);
+        plan(&mut cluster, spec)
+            .expect_err("it is taken")
+            .to_string()
     };
     let foreign = |noun: &str, name: &str| {
         format!(
             "{noun} `{name}` already exists and does not belong to stack `shop`; remove it, or use another name"
         )
     };
-    let service_taken = taken(&stack(vec![service("web")]), |scene| {
-        scene.service("web", |web| web.spec.name = "shop_web".into());
+    let service_taken = taken(&stack(vec![service("web")]), |cluster| {
+        cluster.service("web", |web| web.spec.name = "shop_web".into());
     });
     assert_eq!(service_taken, foreign("service", "shop_web"));
-    let network_taken = taken(&whole("a"), |scene| {
-        scene.apply(vec![store::Change::create(model::Network {
+    let network_taken = taken(&whole("a"), |cluster| {
+        cluster.apply(vec![store::Change::create(model::Network {
             id: "net".into(),
             spec: network("shop_front"),
             ..model::Network::default()
         })]);
     });
     assert_eq!(network_taken, foreign("network", "shop_front"));
-    let secret_taken = taken(&whole("a"), |scene| {
-        scene.apply(vec![store::Change::create(model::Secret {
+    let secret_taken = taken(&whole("a"), |cluster| {
+        cluster.apply(vec![store::Change::create(model::Secret {
             id: "key".into(),
             spec: secret("shop_key-a", "a"),
             ..model::Secret::default()
@@ -332,8 +342,8 @@ fn names_that_are_taken_are_refused() {
 #[test]
 fn invalid_stacks_are_refused() {
     let refused = |spec: &StackSpec| {
-        let mut scene = Scene::new();
-        let error = plan(&mut scene, spec).expect_err("it cannot be meant");
+        let mut cluster = TestCluster::new();
+        let error = plan(&mut cluster, spec).expect_err("it cannot be meant");
         error.to_string()
     };
     let mut nameless = stack(vec![]);
@@ -354,11 +364,11 @@ fn invalid_stacks_are_refused() {
     let mut large = whole("a");
     large.configs[0].data = vec![0; (1000 << 10) + 1].into();
     assert!(refused(&large).starts_with("config `shop_conf-a` is larger than 1000 KiB"));
-    let mut scene = Scene::new();
-    up(&mut scene, &whole("a"));
+    let mut cluster = TestCluster::new();
+    up(&mut cluster, &whole("a"));
     let mut changed = whole("a");
     changed.networks[0].internal = true;
-    let error = plan(&mut scene, &changed).expect_err("a network stays as it is");
+    let error = plan(&mut cluster, &changed).expect_err("a network stays as it is");
     assert!(matches!(
         error,
         StackError::Unchangeable {
@@ -368,7 +378,7 @@ fn invalid_stacks_are_refused() {
     ));
     let mut changed = whole("a");
     changed.secrets[0].data = b"other".to_vec().into();
-    let error = plan(&mut scene, &changed).expect_err("a secret stays as it is");
+    let error = plan(&mut cluster, &changed).expect_err("a secret stays as it is");
     assert!(matches!(
         error,
         StackError::Unchangeable { noun: "secret", .. }
@@ -377,22 +387,22 @@ fn invalid_stacks_are_refused() {
     changed.networks[0]
         .labels
         .insert("team".into(), "shop".into());
-    assert_eq!(up(&mut scene, &changed), ["adjust network shop_front"]);
+    assert_eq!(up(&mut cluster, &changed), ["adjust network shop_front"]);
 }
 
 #[test]
 fn a_stack_returns_to_an_earlier_deployment() {
-    let mut scene = Scene::new();
-    up(&mut scene, &whole("a"));
-    succeed(&mut scene);
+    let mut cluster = TestCluster::new();
+    up(&mut cluster, &whole("a"));
+    succeed(&mut cluster);
     let mut second = whole("b");
     second.services.push(service("extra"));
-    up(&mut scene, &second);
-    let back = |scene: &mut Scene, to: Option<u64>| {
-        let stack = known(scene);
-        scene.ask(|state, now, ids| roll_back(state, &stack, to, now, ids))
+    up(&mut cluster, &second);
+    let back = |cluster: &mut TestCluster, to: Option<u64>| {
+        let stack = known(cluster);
+        cluster.ask(|state, now, ids| roll_back(state, &stack, to, now, ids))
     };
-    let deploy = back(&mut scene, None).expect("a rollback");
+    let deploy = back(&mut cluster, None).expect("a rollback");
     assert_eq!(deploy.deployment, 3);
     assert_eq!(
         told(&deploy.planned),
@@ -401,36 +411,36 @@ fn a_stack_returns_to_an_earlier_deployment() {
             "remove service shop_extra"
         ]
     );
-    scene.apply(deploy.changes);
-    let id = known(&scene).id;
-    let newest = scene
+    cluster.apply(deploy.changes);
+    let id = known(&cluster).id;
+    let newest = cluster
         .state
         .deployments_of(&id)
         .max_by_key(|deployment| deployment.number);
     assert_eq!(newest.expect("a deployment").reason, "rollback to 1");
-    let web = scene
+    let web = cluster
         .state
         .services()
         .named("shop_web")
         .expect("the service");
     assert_eq!(web.spec.task.container.secrets[0].source, "shop_key-a");
 
-    let same = back(&mut scene, Some(1)).expect("nothing to do");
+    let same = back(&mut cluster, Some(1)).expect("nothing to do");
     assert_eq!((same.changes, same.deployment), (vec![], 3));
-    let error = back(&mut scene, Some(7)).expect_err("there is none");
+    let error = back(&mut cluster, Some(7)).expect_err("there is none");
     assert_eq!(
         error.to_string(),
         "stack `shop` has no deployment 7 to roll back to; its history has: 1, 2, 3"
     );
-    carry_on(&mut scene);
-    let key = scene
+    carry_on(&mut cluster);
+    let key = cluster
         .state
         .secrets()
         .named("shop_key-b")
         .expect("a secret")
         .clone();
-    scene.apply(vec![store::Change::remove(&*key)]);
-    let error = back(&mut scene, Some(2)).expect_err("a secret is gone");
+    cluster.apply(vec![store::Change::remove(&*key)]);
+    let error = back(&mut cluster, Some(2)).expect_err("a secret is gone");
     assert_eq!(
         error,
         StackError::Gone {
@@ -439,9 +449,9 @@ fn a_stack_returns_to_an_earlier_deployment() {
         }
     );
 
-    let mut scene = Scene::new();
-    up(&mut scene, &whole("a"));
-    let error = back(&mut scene, None).expect_err("there is none");
+    let mut cluster = TestCluster::new();
+    up(&mut cluster, &whole("a"));
+    let error = back(&mut cluster, None).expect_err("there is none");
     assert_eq!(
         error.to_string(),
         "stack `shop` has no earlier deployment that worked to roll back to; its history has: 1"
@@ -450,29 +460,29 @@ fn a_stack_returns_to_an_earlier_deployment() {
 
 #[test]
 fn a_rollback_passes_over_what_did_not_work() {
-    let mut scene = Scene::new();
+    let mut cluster = TestCluster::new();
     let version = |number: u32| {
         let mut web = service("web");
         web.task.container.image = format!("web:{number}");
         stack(vec![web])
     };
-    let newest = |scene: &Scene| {
-        let id = known(scene).id;
-        let newest = scene
+    let newest = |cluster: &TestCluster| {
+        let id = known(cluster).id;
+        let newest = cluster
             .state
             .deployments_of(&id)
             .max_by_key(|deployment| deployment.number);
         (**newest.expect("a deployment")).clone()
     };
-    up(&mut scene, &version(1));
-    succeed(&mut scene);
-    up(&mut scene, &version(2));
-    assert_eq!(running(&scene.state, &known(&scene)), Some(2));
+    up(&mut cluster, &version(1));
+    succeed(&mut cluster);
+    up(&mut cluster, &version(2));
+    assert_eq!(running(&cluster.state, &known(&cluster)), Some(2));
 
     // It returns by itself.
-    let web = scene.state.services().named("shop_web");
+    let web = cluster.state.services().named("shop_web");
     let id = web.expect("the service").id.clone();
-    scene.edit(&id, |web| {
+    cluster.edit(&id, |web| {
         web.spec = *web.previous.take().expect("what was before");
         web.revision = 1;
         web.rollout = Some(Rollout {
@@ -481,12 +491,12 @@ fn a_rollback_passes_over_what_did_not_work() {
             ..Rollout::default()
         });
     });
-    assert_eq!(running(&scene.state, &known(&scene)), Some(1));
+    assert_eq!(running(&cluster.state, &known(&cluster)), Some(1));
     let told = "rolled back: shop_web: 1 of 1 tasks failed";
 
-    up(&mut scene, &version(3));
-    let shop = known(&scene);
-    let mut kept: Vec<(u64, String)> = scene
+    up(&mut cluster, &version(3));
+    let shop = known(&cluster);
+    let mut kept: Vec<(u64, String)> = cluster
         .state
         .deployments_of(&shop.id)
         .map(|deployment| (deployment.number, deployment.error.clone()))
@@ -494,99 +504,72 @@ fn a_rollback_passes_over_what_did_not_work() {
     kept.sort_unstable();
     let expected = [(1, ""), (2, told), (3, "")].map(|(number, told)| (number, told.to_owned()));
     assert_eq!(kept, expected);
-    let back = scene.ask(|state, now, ids| roll_back(state, &shop, None, now, ids));
-    scene.apply(back.expect("a rollback").changes);
-    assert_eq!(newest(&scene).reason, "rollback to 1");
+    let back = cluster.ask(|state, now, ids| roll_back(state, &shop, None, now, ids));
+    cluster.apply(back.expect("a rollback").changes);
+    assert_eq!(newest(&cluster).reason, "rollback to 1");
 }
 
 #[test]
 fn a_stack_that_goes_takes_everything_with_it() {
-    let mut scene = Scene::new();
-    up(&mut scene, &whole("a"));
+    let mut cluster = TestCluster::new();
+    up(&mut cluster, &whole("a"));
     // A service that is not of the stack uses the network.
-    scene.service("guest", |guest| {
+    cluster.service("guest", |guest| {
         guest.stack_id.clear();
         guest.spec = attached(guest.spec.clone(), "shop_front");
     });
-    let stack = known(&scene);
-    let changes = super::remove(&scene.state, &stack);
-    scene.apply(changes);
-    assert_eq!(super::remove(&scene.state, &known(&scene)), []);
-    let error = plan(&mut scene, &whole("a")).expect_err("it is being removed");
+    let stack = known(&cluster);
+    let changes = super::remove(&cluster.state, &stack);
+    cluster.apply(changes);
+    assert_eq!(super::remove(&cluster.state, &known(&cluster)), []);
+    let error = plan(&mut cluster, &whole("a")).expect_err("it is being removed");
     assert_eq!(
         error.to_string(),
         "stack `shop` is being removed; wait until it is gone, then try again"
     );
-    carry_on_until_gone(&mut scene, &stack.id);
-    assert_eq!(scene.state.services().len(), 1);
-    assert_eq!(scene.state.secrets().len() + scene.state.configs().len(), 0);
-    assert_eq!(scene.state.deployments().len(), 0);
-    let network = scene
+    carry_on_until_gone(&mut cluster, &stack.id);
+    assert_eq!(cluster.state.services().len(), 1);
+    assert_eq!(
+        cluster.state.secrets().len() + cluster.state.configs().len(),
+        0
+    );
+    assert_eq!(cluster.state.deployments().len(), 0);
+    let network = cluster
         .state
         .networks()
         .named("shop_front")
         .expect("it is in use");
     assert_eq!(network.stack_id, "");
     assert_eq!(network.spec.labels.len(), 0);
-    assert!(reconcile(&scene.state, &stack.id, scene.now).is_empty());
+    assert!(reconcile(&cluster.state, &stack.id, cluster.now).is_empty());
 }
 
-pub(super) fn carry_on_until_gone(scene: &mut Scene, stack_id: &str) {
+pub(super) fn carry_on_until_gone(cluster: &mut TestCluster, stack_id: &str) {
     for _ in 0..20 {
-        let services = scene.state.services_of(stack_id);
+        let services = cluster.state.services_of(stack_id);
         let ids: Vec<String> = services.map(|service| service.id.clone()).collect();
         for id in ids
             .iter()
-            .filter(|id| scene.service_of(id).removing)
+            .filter(|id| cluster.service_of(id).removing)
             .cloned()
             .collect::<Vec<_>>()
         {
-            end_tasks(scene, &id);
-            scene.reconcile(&id);
+            end_tasks(cluster, &id);
+            cluster.reconcile(&id);
         }
-        if scene.state.stacks().get(stack_id).is_none() {
+        if cluster.state.stacks().get(stack_id).is_none() {
             return;
         }
-        let plan = reconcile(&scene.state, stack_id, scene.now);
-        scene.apply(plan.changes);
+        let plan = reconcile(&cluster.state, stack_id, cluster.now);
+        cluster.apply(plan.changes);
     }
     panic!("the stack stays");
 }
 
 /// Ends the tasks that should stop.
-fn end_tasks(scene: &mut Scene, service: &str) {
-    scene.reconcile(service);
-    if scene.state.services().get(service).is_some() {
-        scene.tasks(service, |task| task.status.set_state(TaskState::Shutdown));
+fn end_tasks(cluster: &mut TestCluster, service: &str) {
+    cluster.reconcile(service);
+    if cluster.state.services().get(service).is_some() {
+        cluster.tasks(service, |task| task.status.set_state(TaskState::Shutdown));
     }
-}
-
-#[test]
-fn a_published_port_belongs_to_one_service_and_may_move_within_a_stack() {
-    let publishes = |name: &str| {
-        let mut service = service(name);
-        service.endpoint.ports = vec![PortSpec {
-            published: 80,
-            target: 80,
-            ..PortSpec::default()
-        }];
-        service
-    };
-    let mut scene = Scene::new();
-    let refused = |scene: &mut Scene, spec: &StackSpec, expected: &str| {
-        let error = plan(scene, spec).expect_err("it is refused").to_string();
-        assert!(error.contains(expected), "{error}");
-    };
-    let both = stack(vec![publishes("a"), publishes("b")]);
-    let told = "services `shop_a` and `shop_b` both publish port 80";
-    refused(&mut scene, &both, told);
-    up(&mut scene, &stack(vec![publishes("a"), service("b")]));
-    let given = allocator::allocate(&scene.state, scene.now);
-    scene.apply(given.changes);
-    let mut other = stack(vec![publishes("c")]);
-    other.name = "other".into();
-    refused(&mut scene, &other, "port 80 belongs to service `shop_a`");
-    let moved = stack(vec![service("a"), publishes("b")]);
-    let moved = up(&mut scene, &moved);
-    assert_eq!(moved.len(), 2, "{moved:?}");
 }

@@ -30,7 +30,7 @@ pub struct SiteCount {
 
 /// What the requests of a site have shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Answers {
+pub(super) enum SiteHealth {
     Unknown,
     /// Most requests are answered, or there are none.
     Fine,
@@ -49,7 +49,7 @@ pub(super) struct SiteWatch {
     failures: u64,
     /// The probes of its front page, and the time of the first look at them.
     front_page: Option<(FrontPage, Timestamp)>,
-    answers: Answers,
+    answers: SiteHealth,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -67,11 +67,11 @@ impl SiteWatch {
             last: None,
             failures: 0,
             front_page: None,
-            answers: Answers::Unknown,
+            answers: SiteHealth::Unknown,
         }
     }
 
-    pub(super) fn answers(&self) -> Answers {
+    pub(super) fn answers(&self) -> SiteHealth {
         self.answers
     }
 
@@ -92,7 +92,7 @@ impl SiteWatch {
     /// Whether it is time for the next count. It is also if the clock was set back.
     pub(super) fn is_due(&self, now: Timestamp) -> bool {
         let is_recent = |last: Sample| last.at.is_within(INTERVAL, now);
-        self.answers == Answers::Unknown && !self.last.is_some_and(is_recent)
+        self.answers == SiteHealth::Unknown && !self.last.is_some_and(is_recent)
     }
 
     /// Takes a count from a time at which all tasks work.
@@ -107,7 +107,7 @@ impl SiteWatch {
             // A change that replaces no task can be over before the next request comes, so any
             // site that has visitors is watched.
             if count.ended.total == 0 && count.waiting == 0 && !self.is_inherited {
-                self.answers = Answers::Fine;
+                self.answers = SiteHealth::Fine;
             }
             return;
         };
@@ -125,9 +125,9 @@ impl SiteWatch {
         }
         let is_doubtful = count.waiting > 0 || has_stalled || is_failing;
         if self.failures >= MIN_FAILED || (is_doubtful && watched_for > RESPONSE_TIMEOUT) {
-            self.answers = Answers::Failing;
+            self.answers = SiteHealth::Failing;
         } else if !is_doubtful {
-            self.answers = Answers::Fine;
+            self.answers = SiteHealth::Fine;
         }
     }
 }
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     /// Returns the answers of a watch that has seen these counts, each `(total, failed, waiting)`.
-    fn answers(is_inherited: bool, counts: &[(u64, u64, u64)]) -> Answers {
+    fn answers(is_inherited: bool, counts: &[(u64, u64, u64)]) -> SiteHealth {
         let mut watch = SiteWatch::new(SiteCount::default(), is_inherited);
         let mut now = Timestamp::EPOCH;
         for &(total, failed, waiting) in counts {
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_site_fails_if_most_of_its_requests_keep_failing() {
-        use Answers::{Failing, Fine, Unknown};
+        use SiteHealth::{Failing, Fine, Unknown};
         assert_eq!(answers(false, &[(0, 0, 0)]), Fine);
         assert_eq!(answers(true, &[(0, 0, 0)]), Unknown);
         assert_eq!(answers(false, &[(9, 9, 0)]), Unknown);

@@ -9,18 +9,18 @@ use model::{
 use spec::Timestamp;
 
 use super::{ServiceStatus, of, waiting};
-use crate::gate::scene::{Scene, job, on, replicas, state};
+use crate::gate::test_cluster::{TestCluster, job, on, replicas, state};
 
-fn status(scene: &Scene, name: &str) -> ServiceStatus {
-    of(&scene.state, &scene.service_of(name), scene.now)
+fn status(cluster: &TestCluster, name: &str) -> ServiceStatus {
+    of(&cluster.state, &cluster.service_of(name), cluster.now)
 }
 
 /// `set` makes the service `web` of three replicas and its tasks.
-fn check(set: impl FnOnce(&mut Scene), expected: (u64, u64, &str), reasons: &[&str]) {
-    let mut scene = Scene::new();
-    scene.service("web", |web| web.spec.mode = replicas(3));
-    set(&mut scene);
-    let found = status(&scene, "web");
+fn check(set: impl FnOnce(&mut TestCluster), expected: (u64, u64, &str), reasons: &[&str]) {
+    let mut cluster = TestCluster::new();
+    cluster.service("web", |web| web.spec.mode = replicas(3));
+    set(&mut cluster);
+    let found = status(&cluster, "web");
     let word = match (found.converged, found.failed) {
         (true, false) => "converged",
         (false, true) => "failed",
@@ -31,40 +31,40 @@ fn check(set: impl FnOnce(&mut Scene), expected: (u64, u64, &str), reasons: &[&s
     assert_eq!(sentences(&found.reasons), reasons);
 }
 
-fn run(scene: &mut Scene, slots: std::ops::RangeInclusive<u64>) {
-    slots.for_each(|slot| scene.task("web", slot, |_| {}));
+fn run(cluster: &mut TestCluster, slots: std::ops::RangeInclusive<u64>) {
+    slots.for_each(|slot| cluster.task("web", slot, |_| {}));
 }
 
 #[test]
 fn replicas_are_counted() {
     check(|_| {}, (0, 3, "under way"), &["3 to be created"]);
-    check(|scene| run(scene, 1..=3), (3, 3, "converged"), &[]);
+    check(|cluster| run(cluster, 1..=3), (3, 3, "converged"), &[]);
     check(
-        |scene| {
-            run(scene, 1..=1);
-            scene.task("web", 2, state(TaskState::Starting));
+        |cluster| {
+            run(cluster, 1..=1);
+            cluster.task("web", 2, state(TaskState::Starting));
         },
         (1, 3, "under way"),
         &["1 starting, 1 running, 1 to be created"],
     );
     // Surplus tasks prevent convergence; stopping ones don't count.
     check(
-        |scene| run(scene, 1..=4),
+        |cluster| run(cluster, 1..=4),
         (4, 3, "under way"),
         &["4 running"],
     );
     check(
-        |scene| {
-            run(scene, 1..=3);
-            scene.task("web", 4, |task| task.set_desired_state(TaskState::Shutdown));
+        |cluster| {
+            run(cluster, 1..=3);
+            cluster.task("web", 4, |task| task.set_desired_state(TaskState::Shutdown));
         },
         (3, 3, "converged"),
         &[],
     );
     check(
-        |scene| {
-            run(scene, 1..=2);
-            scene.task("web", 3, |task| {
+        |cluster| {
+            run(cluster, 1..=2);
+            cluster.task("web", 3, |task| {
                 task.status.set_health(Health::Unhealthy);
                 task.status.error = "unhealthy container: disk is full".into();
             });
@@ -73,18 +73,18 @@ fn replicas_are_counted() {
         &["unhealthy container: disk is full"],
     );
     check(
-        |scene| {
-            run(scene, 1..=3);
-            scene.node_is("n1", NodeState::Down);
+        |cluster| {
+            run(cluster, 1..=3);
+            cluster.node_is("n1", NodeState::Down);
         },
         (2, 3, "under way"),
         &["3 running"],
     );
     // A stopping task doesn't count, but is waited for.
     check(
-        |scene| {
-            run(scene, 1..=3);
-            scene.task("web", 4, |task| {
+        |cluster| {
+            run(cluster, 1..=3);
+            cluster.task("web", 4, |task| {
                 task.draining_since = Some(Timestamp::from_millis(1))
             });
         },
@@ -92,18 +92,18 @@ fn replicas_are_counted() {
         &["3 running, 1 draining"],
     );
     check(
-        |scene| {
-            run(scene, 1..=3);
-            scene.task("web", 4, |task| {
+        |cluster| {
+            run(cluster, 1..=3);
+            cluster.task("web", 4, |task| {
                 task.draining_since = Some(Timestamp::from_millis(1))
             });
-            scene.edit("web", |web| web.holdup = "node n1 is late".into());
+            cluster.edit("web", |web| web.holdup = "node n1 is late".into());
         },
         (3, 3, "under way"),
         &["node n1 is late"],
     );
     check(
-        |scene| scene.edit("web", |web| web.spec.mode = replicas(0)),
+        |cluster| cluster.edit("web", |web| web.spec.mode = replicas(0)),
         (0, 0, "converged"),
         &[],
     );
@@ -115,37 +115,37 @@ fn replicas_are_counted() {
         task.status.message = "no suitable node".into();
     };
     for (wanted, reason) in [(1, "1 pending, 1 running"), (2, "no suitable node")] {
-        let mut scene = Scene::new();
-        scene.service("web", |web| web.spec.mode = replicas(wanted));
-        run(&mut scene, 1..=1);
-        scene.task("web", 2, waits);
-        scene.now += Duration::from_mins(10);
-        let found = status(&scene, "web");
+        let mut cluster = TestCluster::new();
+        cluster.service("web", |web| web.spec.mode = replicas(wanted));
+        run(&mut cluster, 1..=1);
+        cluster.task("web", 2, waits);
+        cluster.now += Duration::from_mins(10);
+        let found = status(&cluster, "web");
         assert_eq!(
             (found.failing, sentences(&found.reasons)),
             (wanted == 2, vec![reason.to_owned()])
         );
     }
     check(
-        |scene| {
-            run(scene, 1..=3);
-            scene.edit("web", |web| web.error = "no subnet is free".into());
+        |cluster| {
+            run(cluster, 1..=3);
+            cluster.edit("web", |web| web.error = "no subnet is free".into());
         },
         (3, 3, "under way"),
         &["no subnet is free"],
     );
     check(
-        |scene| {
-            run(scene, 1..=3);
-            scene.edit("web", |web| web.removing = true);
+        |cluster| {
+            run(cluster, 1..=3);
+            cluster.edit("web", |web| web.removing = true);
         },
         (3, 3, "under way"),
         &["3 running"],
     );
     check(
-        |scene| {
-            run(scene, 1..=1);
-            scene.edit("web", |web| web.removing = true);
+        |cluster| {
+            run(cluster, 1..=1);
+            cluster.edit("web", |web| web.removing = true);
         },
         (1, 3, "under way"),
         &["1 running"],
@@ -154,17 +154,17 @@ fn replicas_are_counted() {
 
 #[test]
 fn a_slot_runs_while_one_of_its_tasks_does() {
-    let update = |scene: &mut Scene, new: TaskState| {
-        run(scene, 1..=3);
-        scene.now += Duration::from_millis(1);
-        scene.update("web");
-        scene.task("web", 1, state(new));
+    let update = |cluster: &mut TestCluster, new: TaskState| {
+        run(cluster, 1..=3);
+        cluster.now += Duration::from_millis(1);
+        cluster.update("web");
+        cluster.task("web", 1, state(new));
     };
-    let of_web = |set: &dyn Fn(&mut Scene)| {
-        let mut scene = Scene::new();
-        scene.service("web", |web| web.spec.mode = replicas(3));
-        set(&mut scene);
-        let found = status(&scene, "web");
+    let of_web = |set: &dyn Fn(&mut TestCluster)| {
+        let mut cluster = TestCluster::new();
+        cluster.service("web", |web| web.spec.mode = replicas(3));
+        set(&mut cluster);
+        let found = status(&cluster, "web");
         (found.running, found.current, found.images)
     };
     let images = |names: &[&str]| {
@@ -173,29 +173,29 @@ fn a_slot_runs_while_one_of_its_tasks_does() {
             .map(|name| (*name).to_owned())
             .collect::<Vec<_>>()
     };
-    let starts = of_web(&|scene| update(scene, TaskState::Starting));
+    let starts = of_web(&|cluster| update(cluster, TaskState::Starting));
     assert_eq!(starts, (3, 0, images(&["web:1"])));
-    let runs = of_web(&|scene| update(scene, TaskState::Running));
+    let runs = of_web(&|cluster| update(cluster, TaskState::Running));
     assert_eq!(runs, (3, 1, images(&["web:1", "web:2"])));
     assert_eq!(of_web(&|_| {}), (0, 0, Vec::new()));
 }
 
 #[test]
 fn unproven_tasks_are_reported() {
-    let mut scene = Scene::new();
-    scene.service("web", |_| {});
-    scene.task("web", 1, |task| task.status.set_health(Health::Unprobed));
-    let found = status(&scene, "web");
+    let mut cluster = TestCluster::new();
+    cluster.service("web", |_| {});
+    cluster.task("web", 1, |task| task.status.set_health(Health::Unprobed));
+    let found = status(&cluster, "web");
     assert_eq!(
         (found.converged, found.unproven),
         (true, Duration::from_secs(5))
     );
-    scene.now += Duration::from_secs(5);
-    assert_eq!(status(&scene, "web").unproven, Duration::ZERO);
+    cluster.now += Duration::from_secs(5);
+    assert_eq!(status(&cluster, "web").unproven, Duration::ZERO);
 
-    scene.forget_tasks("web");
-    let ended = |scene: &mut Scene, attempt: u32| {
-        scene.task("web", 1, |task| {
+    cluster.forget_tasks("web");
+    let ended = |cluster: &mut TestCluster, attempt: u32| {
+        cluster.task("web", 1, |task| {
             task.status.set_state(TaskState::Failed);
             task.status.error = "task: non-zero exit (3)".into();
             task.attempt = attempt;
@@ -203,12 +203,12 @@ fn unproven_tasks_are_reported() {
                 task.set_desired_state(TaskState::Shutdown);
             }
         });
-        scene.now += Duration::from_secs(5);
+        cluster.now += Duration::from_secs(5);
     };
-    ended(&mut scene, 0);
-    assert!(!status(&scene, "web").failing);
-    ended(&mut scene, 1);
-    let found = status(&scene, "web");
+    ended(&mut cluster, 0);
+    assert!(!status(&cluster, "web").failing);
+    ended(&mut cluster, 1);
+    let found = status(&cluster, "web");
     assert_eq!((found.failing, found.failed), (true, false));
     assert_eq!(
         sentences(&found.reasons),
@@ -218,30 +218,30 @@ fn unproven_tasks_are_reported() {
 
 #[test]
 fn one_per_node_is_counted_by_nodes() {
-    let global = |scene: &mut Scene| {
-        scene.edit("web", |web| {
+    let global = |cluster: &mut TestCluster| {
+        cluster.edit("web", |web| {
             web.spec.mode = Some(ServiceMode::Global(Global {}))
         });
     };
-    let on_nodes = |scene: &mut Scene, nodes: &[&str]| {
+    let on_nodes = |cluster: &mut TestCluster, nodes: &[&str]| {
         for node in nodes {
-            scene.task("web", 0, |task| task.node_id = (*node).into());
+            cluster.task("web", 0, |task| task.node_id = (*node).into());
         }
     };
     check(global, (0, 3, "under way"), &["3 to be created"]);
     check(
-        |scene| {
-            global(scene);
-            on_nodes(scene, &["n1", "n2", "n3"]);
+        |cluster| {
+            global(cluster);
+            on_nodes(cluster, &["n1", "n2", "n3"]);
         },
         (3, 3, "converged"),
         &[],
     );
     check(
-        |scene| {
-            global(scene);
-            on_nodes(scene, &["n1", "n2", "n3"]);
-            scene.node_is("n2", NodeState::Down);
+        |cluster| {
+            global(cluster);
+            on_nodes(cluster, &["n1", "n2", "n3"]);
+            cluster.node_is("n2", NodeState::Down);
         },
         (2, 2, "converged"),
         &[],
@@ -252,9 +252,9 @@ fn one_per_node_is_counted_by_nodes() {
 fn equal_reasons_are_listed_once_with_their_count() {
     let pending = "no suitable node (3 nodes: insufficient memory)";
     check(
-        |scene| {
+        |cluster| {
             for slot in 1..=3 {
-                scene.task("web", slot, |task| {
+                cluster.task("web", slot, |task| {
                     state(TaskState::Pending)(task);
                     task.status.message = pending.into();
                     task.node_id.clear();
@@ -265,15 +265,15 @@ fn equal_reasons_are_listed_once_with_their_count() {
         &["3 tasks: no suitable node (3 nodes: insufficient memory)"],
     );
     check(
-        |scene| {
-            run(scene, 1..=2);
-            scene.task("web", 3, |task| {
+        |cluster| {
+            run(cluster, 1..=2);
+            cluster.task("web", 3, |task| {
                 task.status.set_state(TaskState::Failed);
                 task.status.exit_code = Some(137);
                 task.set_desired_state(TaskState::Shutdown);
             });
-            scene.now += Duration::from_millis(1);
-            scene.task("web", 3, |task| {
+            cluster.now += Duration::from_millis(1);
+            cluster.task("web", 3, |task| {
                 state(TaskState::Ready)(task);
                 task.attempt = 1;
             });
@@ -282,9 +282,9 @@ fn equal_reasons_are_listed_once_with_their_count() {
         &["failed: exit code 137"],
     );
     check(
-        |scene| {
+        |cluster| {
             for slot in 1..=2 {
-                scene.task("web", slot, |task| {
+                cluster.task("web", slot, |task| {
                     task.status.set_state(TaskState::Rejected);
                     task.status.error = "no such image".into();
                 });
@@ -298,12 +298,12 @@ fn equal_reasons_are_listed_once_with_their_count() {
 #[test]
 fn a_service_that_needs_an_operator_has_failed() {
     let rollout = |state: RolloutState| {
-        move |scene: &mut Scene| {
-            run(scene, 1..=3);
-            scene.update("web");
-            scene.tasks("web", |task| task.revision = 2);
-            scene.rollout_is("web", state);
-            scene.edit("web", |web| {
+        move |cluster: &mut TestCluster| {
+            run(cluster, 1..=3);
+            cluster.update("web");
+            cluster.tasks("web", |task| task.revision = 2);
+            cluster.rollout_is("web", state);
+            cluster.edit("web", |web| {
                 web.rollout.as_mut().expect("a rollout").message = "1 of 3 tasks failed".into();
             });
         }
@@ -318,10 +318,10 @@ fn a_service_that_needs_an_operator_has_failed() {
     let told = "update paused: 1 of 3 tasks failed";
     check(rollout(RolloutState::Paused), (3, 3, "failed"), &[told]);
     let returned = |reason: &'static str| {
-        move |scene: &mut Scene| {
-            rollout(RolloutState::RolledBack)(scene);
-            scene.tasks("web", |task| task.revision = 1);
-            scene.edit("web", |web| {
+        move |cluster: &mut TestCluster| {
+            rollout(RolloutState::RolledBack)(cluster);
+            cluster.tasks("web", |task| task.revision = 1);
+            cluster.edit("web", |web| {
                 let rollout = web.rollout.as_mut().expect("a rollout");
                 rollout.reason = reason.into();
                 rollout.message = format!("rolled back from revision 2 to 1: {reason}");
@@ -333,14 +333,14 @@ fn a_service_that_needs_an_operator_has_failed() {
     // A person asked for it: that is a success.
     check(returned(""), (3, 3, "converged"), &[]);
     check(
-        |scene| {
-            scene.edit("web", |web| {
+        |cluster| {
+            cluster.edit("web", |web| {
                 web.spec.task.restart.set_condition(RestartCondition::None);
             });
-            scene.update("web");
-            scene.rollout_is("web", RolloutState::Completed);
-            run(scene, 1..=2);
-            scene.task("web", 3, |task| {
+            cluster.update("web");
+            cluster.rollout_is("web", RolloutState::Completed);
+            run(cluster, 1..=2);
+            cluster.task("web", 3, |task| {
                 task.status.set_state(TaskState::Failed);
                 task.status.exit_code = Some(1);
             });
@@ -353,21 +353,21 @@ fn a_service_that_needs_an_operator_has_failed() {
     );
     // Tasks that an update will replace don't fail it.
     check(
-        |scene| {
-            scene.edit("web", |web| {
+        |cluster| {
+            cluster.edit("web", |web| {
                 web.spec.task.restart.set_condition(RestartCondition::None);
             });
-            run(scene, 1..=2);
-            scene.task("web", 3, state(TaskState::Failed));
-            scene.update("web");
-            scene.rollout_is("web", RolloutState::Updating);
+            run(cluster, 1..=2);
+            cluster.task("web", 3, state(TaskState::Failed));
+            cluster.update("web");
+            cluster.rollout_is("web", RolloutState::Updating);
         },
         (2, 3, "under way"),
         &["updating", "failed"],
     );
     check(
-        |scene| {
-            scene.edit("web", |web| {
+        |cluster| {
+            cluster.edit("web", |web| {
                 web.waiting = Some(GateWait {
                     since: scene_start(),
                     deadline: scene_start() + Duration::from_mins(5),
@@ -376,7 +376,7 @@ fn a_service_that_needs_an_operator_has_failed() {
                     ..GateWait::default()
                 });
             });
-            (1..=3).for_each(|slot| scene.task("web", slot, state(TaskState::Ready)));
+            (1..=3).for_each(|slot| cluster.task("web", slot, state(TaskState::Ready)));
         },
         (0, 3, "failed"),
         &["gave up waiting after 05:00: db service_healthy 1/2"],
@@ -384,48 +384,48 @@ fn a_service_that_needs_an_operator_has_failed() {
 }
 
 fn scene_start() -> Timestamp {
-    crate::gate::scene::START
+    crate::gate::test_cluster::START
 }
 
 #[test]
 fn jobs_converge_when_they_have_ended() {
-    let of_job = |scene: &mut Scene| {
-        scene.edit("web", |web| {
+    let of_job = |cluster: &mut TestCluster| {
+        cluster.edit("web", |web| {
             (web.spec.mode, web.job_iteration) = (job(2), 1)
         });
     };
     check(of_job, (0, 2, "under way"), &["2 to be created"]);
     check(
-        |scene| {
-            of_job(scene);
-            scene.task("web", 1, state(TaskState::Complete));
-            scene.task("web", 2, |_| {});
+        |cluster| {
+            of_job(cluster);
+            cluster.task("web", 1, state(TaskState::Complete));
+            cluster.task("web", 2, |_| {});
         },
         (1, 2, "under way"),
         &["1 running, 1 complete"],
     );
     check(
-        |scene| {
-            of_job(scene);
-            (1..=2).for_each(|slot| scene.task("web", slot, state(TaskState::Complete)));
+        |cluster| {
+            of_job(cluster);
+            (1..=2).for_each(|slot| cluster.task("web", slot, state(TaskState::Complete)));
         },
         (0, 2, "converged"),
         &[],
     );
     // The next run has not been done yet.
     check(
-        |scene| {
-            of_job(scene);
-            (1..=2).for_each(|slot| scene.task("web", slot, state(TaskState::Complete)));
-            scene.edit("web", |web| web.job_iteration = 2);
+        |cluster| {
+            of_job(cluster);
+            (1..=2).for_each(|slot| cluster.task("web", slot, state(TaskState::Complete)));
+            cluster.edit("web", |web| web.job_iteration = 2);
         },
         (0, 2, "under way"),
         &["2 to be created"],
     );
-    let failing = |scene: &mut Scene| {
-        of_job(scene);
-        scene.task("web", 1, state(TaskState::Complete));
-        scene.task("web", 2, |task| {
+    let failing = |cluster: &mut TestCluster| {
+        of_job(cluster);
+        cluster.task("web", 1, state(TaskState::Complete));
+        cluster.task("web", 2, |task| {
             task.status.set_state(TaskState::Failed);
             task.status.exit_code = Some(2);
         });
@@ -435,20 +435,20 @@ fn jobs_converge_when_they_have_ended() {
         "failed: exit code 2",
         "given up: its restart condition is none",
     ];
-    let never = |scene: &mut Scene| {
-        scene.edit("web", |web| {
+    let never = |cluster: &mut TestCluster| {
+        cluster.edit("web", |web| {
             web.spec.task.restart.set_condition(RestartCondition::None)
         });
-        scene.update("web");
-        scene.edit("web", |web| web.rollout = None);
-        failing(scene);
+        cluster.update("web");
+        cluster.edit("web", |web| web.rollout = None);
+        failing(cluster);
     };
     check(never, (0, 2, "failed"), &given_up);
     // What runs by the clock is as it should be while it waits for its time.
     check(
-        |scene| {
-            never(scene);
-            scene.edit("web", |web| web.spec.schedule = "@daily".into());
+        |cluster| {
+            never(cluster);
+            cluster.edit("web", |web| web.spec.schedule = "@daily".into());
         },
         (0, 2, "converged"),
         &["its last run did not succeed (failed: exit code 2)"],
@@ -458,16 +458,16 @@ fn jobs_converge_when_they_have_ended() {
 #[test]
 fn a_service_whose_tasks_end_and_stay_ended_converges() {
     check(
-        |scene| {
-            scene.edit("web", |web| {
+        |cluster| {
+            cluster.edit("web", |web| {
                 web.spec
                     .task
                     .restart
                     .set_condition(RestartCondition::OnFailure);
             });
-            scene.update("web");
-            scene.rollout_is("web", RolloutState::Completed);
-            (1..=3).for_each(|slot| scene.task("web", slot, state(TaskState::Complete)));
+            cluster.update("web");
+            cluster.rollout_is("web", RolloutState::Completed);
+            (1..=3).for_each(|slot| cluster.task("web", slot, state(TaskState::Complete)));
         },
         (0, 3, "converged"),
         &[],
@@ -476,14 +476,14 @@ fn a_service_whose_tasks_end_and_stay_ended_converges() {
 
 #[test]
 fn a_dependency_that_became_unhealthy_is_reported() {
-    let mut scene = Scene::new();
-    scene.service("db", |_| {});
-    scene.task("db", 1, |_| {});
-    scene.service("web", |web| web.spec.depends_on = vec![on("db", Healthy)]);
-    scene.update_gate("web");
-    scene.task("web", 1, |_| {});
-    scene.tasks("db", |task| task.status.set_health(Health::Unhealthy));
-    let web = status(&scene, "web");
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |_| {});
+    cluster.task("db", 1, |_| {});
+    cluster.service("web", |web| web.spec.depends_on = vec![on("db", Healthy)]);
+    cluster.update_gate("web");
+    cluster.task("web", 1, |_| {});
+    cluster.tasks("db", |task| task.status.set_health(Health::Unhealthy));
+    let web = status(&cluster, "web");
     assert!(web.converged);
     assert_eq!(
         sentences(&web.reasons),
@@ -493,47 +493,47 @@ fn a_dependency_that_became_unhealthy_is_reported() {
 
 #[test]
 fn a_wait_shows_its_reason_start_and_deadline() {
-    let mut scene = Scene::new();
-    scene.service("db", |db| db.spec.mode = replicas(2));
-    scene.task("db", 1, |_| {});
-    scene.service("web", |web| web.spec.depends_on = vec![on("db", Healthy)]);
-    scene.task("web", 1, |task| {
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |db| db.spec.mode = replicas(2));
+    cluster.task("db", 1, |_| {});
+    cluster.service("web", |web| web.spec.depends_on = vec![on("db", Healthy)]);
+    cluster.task("web", 1, |task| {
         state(TaskState::Ready)(task);
         task.set_desired_state(TaskState::Ready);
     });
-    let told = |scene: &Scene| {
-        let task = scene.state.tasks_of("web").next().expect("a task");
-        waiting(&scene.state, task, scene.now)
+    let told = |cluster: &TestCluster| {
+        let task = cluster.state.tasks_of("web").next().expect("a task");
+        waiting(&cluster.state, task, cluster.now)
             .unwrap_or_default()
             .to_string()
     };
-    scene.update_gate("web");
+    cluster.update_gate("web");
     for _ in 0..3 {
-        scene.now += Duration::from_secs(4);
-        scene.update_gate("web");
+        cluster.now += Duration::from_secs(4);
+        cluster.update_gate("web");
     }
     let expected = "waiting: db service_healthy 1/2, 00:12, deadline 04:48";
-    assert_eq!(told(&scene), expected);
-    assert_eq!(sentences(&status(&scene, "web").reasons), [expected]);
-    assert!(!status(&scene, "web").converged);
+    assert_eq!(told(&cluster), expected);
+    assert_eq!(sentences(&status(&cluster, "web").reasons), [expected]);
+    assert!(!status(&cluster, "web").converged);
 
-    scene.task("db", 2, |_| {});
-    scene.update_gate("web");
-    assert_eq!(told(&scene), "");
+    cluster.task("db", 2, |_| {});
+    cluster.update_gate("web");
+    assert_eq!(told(&cluster), "");
     // Other things that a task waits for.
-    let now = scene.now;
-    scene.tasks("web", |task| {
+    let now = cluster.now;
+    cluster.tasks("web", |task| {
         task.not_before = Some(now + Duration::from_millis(3100))
     });
-    assert_eq!(told(&scene), "starts in 00:04");
-    scene.tasks("web", |task| {
+    assert_eq!(told(&cluster), "starts in 00:04");
+    cluster.tasks("web", |task| {
         task.not_before = None;
         task.status.set_state(TaskState::Pending);
         task.status.message = "no suitable node".into();
     });
-    assert_eq!(told(&scene), "no suitable node");
-    scene.tasks("web", state(TaskState::Running));
-    assert_eq!(told(&scene), "");
+    assert_eq!(told(&cluster), "no suitable node");
+    cluster.tasks("web", state(TaskState::Running));
+    assert_eq!(told(&cluster), "");
 }
 
 #[test]

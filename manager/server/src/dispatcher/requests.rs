@@ -8,7 +8,7 @@ use api::v1::{RequestCount, ServiceRequests};
 use diagnosis::hints::Hints;
 use diagnosis::requests::Count;
 use model::Service;
-use orchestrator::trials::Answers;
+use orchestrator::trials::TaskResponses;
 use spec::Timestamp;
 use store::View;
 
@@ -36,7 +36,7 @@ pub(crate) struct RequestCounts {
     pub(crate) totals: BTreeMap<String, RequestCount>,
     /// The last round of counting that each node has answered.
     pub(crate) rounds: BTreeMap<String, u64>,
-    pub(crate) answers: Answers,
+    pub(crate) answers: TaskResponses,
     /// The names of the sites that are to be probed.
     pub(crate) probed_sites: BTreeSet<String>,
     /// The IDs of the nodes that probe them.

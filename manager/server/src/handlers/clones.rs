@@ -35,7 +35,7 @@ pub(super) async fn admit(manager: &Manager, node_id: &str, host: &NodeHost) -> 
     let mut registration = Registration::Postponed;
     change(manager, node_id, |node| {
         let presence = match node.status.state() {
-            _ if answers => Presence::Answers,
+            _ if answers => Presence::Responding,
             NodeState::Ready => Presence::Silent,
             _ => Presence::Down,
         };

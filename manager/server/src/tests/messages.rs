@@ -32,13 +32,13 @@ async fn nodes_and_clients_receive_all_objects() {
     let node = place.worker("w1").await;
     place.running("web", 1).await;
     {
-        let told = node.told();
-        let bytes: usize = told
+        let received = node.received();
+        let bytes: usize = received
             .configs
             .values()
             .map(|config| config.spec.data.len())
             .sum();
-        assert_eq!((told.configs.len(), bytes), (CONFIGS, CONFIGS * BYTES));
+        assert_eq!((received.configs.len(), bytes), (CONFIGS, CONFIGS * BYTES));
         assert!(bytes > 4 << 20);
     }
     let listed = place.control.list_configs(ListConfigsRequest {}).await;

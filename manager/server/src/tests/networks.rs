@@ -10,7 +10,7 @@ use model::{
 };
 use store::View;
 
-use crate::tests::place::{Hollow, Place, Told, description};
+use crate::tests::place::{HollowNode, Place, Received, description};
 use crate::tests::services::{create, spec};
 
 async fn network(place: &mut Place, name: &str) {
@@ -37,8 +37,8 @@ fn on(name: &str, replicas: u64, network: &str) -> ServiceSpec {
     spec
 }
 
-fn ready(told: &Told) -> Vec<String> {
-    let endpoints = told
+fn ready(received: &Received) -> Vec<String> {
+    let endpoints = received
         .endpoints
         .values()
         .flat_map(|endpoint| &endpoint.endpoints);
@@ -63,7 +63,7 @@ async fn nodes_are_told_of_each_other_when_they_share_a_network() {
     ];
     create(&mut place, spec("plain", 3)).await;
     place.running("plain", 3).await;
-    assert!(nodes.iter().all(|node| node.told().version == 0));
+    assert!(nodes.iter().all(|node| node.received().version == 0));
     network(&mut place, "front").await;
     let mut web = on("web", 2, "front");
     let placement = &mut web.task.placement;
@@ -71,21 +71,25 @@ async fn nodes_are_told_of_each_other_when_they_share_a_network() {
     create(&mut place, web).await;
     place.running("web", 2).await;
     for node in &nodes[..2] {
-        node.until("both tasks serve", |told| {
-            let web = told.endpoints.values().next();
+        node.until("both tasks serve", |received| {
+            let web = received.endpoints.values().next();
             web.is_some_and(|web| web.endpoints.len() == 2 && !web.networks[0].vip.is_empty())
         })
         .await;
-        let told = node.told();
-        let peers: Vec<_> = told.peers.keys().collect();
+        let received = node.received();
+        let peers: Vec<_> = received.peers.keys().collect();
         assert_eq!(peers, ["w1", "w2"]);
-        let front = told.networks.values().next().expect("the network");
+        let front = received.networks.values().next().expect("the network");
         assert_eq!(front.slices.len(), 2);
-        assert!(told.version > 0);
+        assert!(received.version > 0);
     }
     {
-        let told = nodes[2].told();
-        assert!(told.peers.is_empty() && told.endpoints.is_empty() && told.networks.is_empty());
+        let received = nodes[2].received();
+        assert!(
+            received.peers.is_empty()
+                && received.endpoints.is_empty()
+                && received.networks.is_empty()
+        );
     }
     let asked = GetNetworkRequest {
         network: "front".to_owned(),
@@ -111,8 +115,8 @@ async fn nodes_are_told_of_each_other_when_they_share_a_network() {
     create(&mut place, published).await;
     let tasks = place.running("open", 1).await;
     for node in &nodes {
-        node.until("every node answers on the port", |told| {
-            let mut open = told.endpoints.values();
+        node.until("every node answers on the port", |received| {
+            let mut open = received.endpoints.values();
             open.any(|endpoint| endpoint.published_by == "ingress" && endpoint.endpoints.len() == 1)
         })
         .await;
@@ -128,8 +132,8 @@ async fn nodes_are_told_of_each_other_when_they_share_a_network() {
     };
     place.control.remove_service(asked).await.expect("removed");
     nodes[2]
-        .until("nothing is left to know", |told| {
-            told.peers.is_empty() && told.endpoints.is_empty()
+        .until("nothing is left to know", |received| {
+            received.peers.is_empty() && received.endpoints.is_empty()
         })
         .await;
 }
@@ -142,15 +146,16 @@ async fn a_task_is_ended_when_every_node_has_programmed_that_another_serves() {
     create(&mut place, on("web", 2, "front")).await;
     let before = place.running("web", 2).await;
     for node in &nodes {
-        node.until("both serve", |told| {
-            told.endpoints
+        node.until("both serve", |received| {
+            received
+                .endpoints
                 .values()
                 .any(|endpoint| endpoint.endpoints.len() == 2)
         })
         .await;
     }
     nodes[1]
-        .manners
+        .options
         .acknowledges_nothing
         .store(true, Ordering::SeqCst);
     let mut newer = on("web", 2, "front");
@@ -163,8 +168,8 @@ async fn a_task_is_ended_when_every_node_has_programmed_that_another_serves() {
     place.control.update_service(asked).await.expect("updated");
     let is_old = |id: &String| before.iter().any(|task| task.id == *id);
     nodes[0]
-        .until("a new one serves", |told| {
-            ready(told).iter().any(|id| !is_old(id))
+        .until("a new one serves", |received| {
+            ready(received).iter().any(|id| !is_old(id))
         })
         .await;
     tokio::time::sleep(Duration::from_millis(500)).await;
@@ -179,7 +184,7 @@ async fn a_task_is_ended_when_every_node_has_programmed_that_another_serves() {
         "one node does not know yet"
     );
     nodes[1]
-        .manners
+        .options
         .acknowledges_nothing
         .store(false, Ordering::SeqCst);
     nodes[1].acknowledge().await;
@@ -199,7 +204,7 @@ async fn a_task_is_ended_when_every_node_has_programmed_that_another_serves() {
 async fn a_node_that_is_suspected_speaks_or_is_unreachable() {
     let place = Place::new(&["w1", "w2"]).await;
     let nodes = [place.worker("w1").await, place.worker("w2").await];
-    nodes[1].manners.is_mute.store(true, Ordering::SeqCst);
+    nodes[1].options.is_mute.store(true, Ordering::SeqCst);
     let begun = std::time::Instant::now();
     let unheard = ["w1", "w2", "nobody"].map(str::to_owned);
     place.manager.suspect_nodes(unheard.into(), NOWHERE);
@@ -213,8 +218,8 @@ async fn a_node_that_is_suspected_speaks_or_is_unreachable() {
     assert_eq!(state_of(&view, "w2"), Some(NodeState::Ready));
     assert!(!is_unreachable(&view, "w1"));
     nodes[0]
-        .until("it is asked no more", |told| {
-            !told.session.session_id.is_empty() && !told.session.speak
+        .until("it is asked no more", |received| {
+            !received.session.session_id.is_empty() && !received.session.speak
         })
         .await;
 }
@@ -223,7 +228,7 @@ async fn a_node_that_is_suspected_speaks_or_is_unreachable() {
 async fn a_node_that_has_no_time_to_speak_is_reachable_while_it_listens() {
     let place = Place::new(&["w1"]).await;
     let node = place.worker("w1").await;
-    node.manners.is_mute.store(true, Ordering::SeqCst);
+    node.options.is_mute.store(true, Ordering::SeqCst);
     let gossips = std::net::TcpListener::bind("0.0.0.0:0").expect("a port");
     let port = gossips.local_addr().expect("an address").port();
     place.manager.suspect_nodes(["w1".to_owned()].into(), port);
@@ -264,12 +269,12 @@ async fn a_node_that_comes_while_it_is_marked_as_down_is_called_again() {
     let mut nodes = Vec::new();
     for name in &names {
         let node = place.worker(name).await;
-        node.manners.is_mute.store(true, Ordering::SeqCst);
+        node.options.is_mute.store(true, Ordering::SeqCst);
         nodes.push(node);
     }
     // All sessions begin now, so they expire together. The leader notices within half a second, and
     // the nodes come back during that time.
-    let register = |(name, node): (&String, &Hollow)| {
+    let register = |(name, node): (&String, &HollowNode)| {
         let mut dispatcher = node.dispatcher.clone();
         let asked = SessionRequest {
             description: Some(description(name)),
@@ -310,7 +315,7 @@ async fn of_two_nodes_that_ask_for_a_free_name_at_once_one_gets_it() {
     let place = Place::new(&["w1", "w2"]).await;
     let nodes = [place.worker("w1").await, place.worker("w2").await];
     for round in 0..20 {
-        let ask = |node: &Hollow| {
+        let ask = |node: &HollowNode| {
             let mut dispatcher = node.dispatcher.clone();
             let asked = SessionRequest {
                 description: Some(description(&format!("free{round}"))),
@@ -336,17 +341,19 @@ async fn the_gossip_key_changes_when_a_node_is_removed() {
     place
         .manager
         .suspect_nodes(["w1".to_owned()].into(), NOWHERE);
-    node.until("nodes are given it", |told| told.session.gossip_key == key)
-        .await;
-    assert!(node.told().session.next_gossip_key.is_empty());
+    node.until("nodes are given it", |received| {
+        received.session.gossip_key == key
+    })
+    .await;
+    assert!(node.received().session.next_gossip_key.is_empty());
     let asked = RemoveNodeRequest {
         node: "w2".to_owned(),
         force: true,
         ..RemoveNodeRequest::default()
     };
     place.control.remove_node(asked).await.expect("removed");
-    node.until("it hears of the next one before that is used", |told| {
-        let session = &told.session;
+    node.until("it hears of the next one before that is used", |received| {
+        let session = &received.session;
         session.gossip_key == key && session.next_gossip_key.len() == 32
     })
     .await;

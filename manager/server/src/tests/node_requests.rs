@@ -4,11 +4,11 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
-use crate::tests::place::{Hollow, Place};
+use crate::tests::place::{HollowNode, Place};
 use crate::tests::services::{create, spec};
 
 /// A place with a node that runs two tasks of `web`.
-async fn place() -> (Place, Hollow) {
+async fn place() -> (Place, HollowNode) {
     let mut place = Place::new(&["w1"]).await;
     let node = place.worker("w1").await;
     create(&mut place, spec("web", 2)).await;
@@ -26,7 +26,7 @@ fn line(at_ns: i64, text: &str) -> NodeLogLine {
 }
 
 /// A node answers a node request for logs with these lines.
-async fn answer(node: &Hollow, node_request: &NodeRequest, lines: Vec<NodeLogLine>) {
+async fn answer(node: &HollowNode, node_request: &NodeRequest, lines: Vec<NodeLogLine>) {
     let first = NodeLogs {
         node_request: node_request.id.clone(),
         ..NodeLogs::default()
@@ -76,7 +76,7 @@ async fn logs_of_several_tasks_are_merged() {
         let Some(What::Logs(logs)) = &node_request.what else {
             panic!("{node_request:?}");
         };
-        let slot = node.told().tasks[&logs.task_id].slot;
+        let slot = node.received().tasks[&logs.task_id].slot;
         let lines = if slot == 1 {
             vec![line(10, "a"), line(40, "d")]
         } else {
@@ -186,7 +186,7 @@ async fn a_process_in_a_task_is_joined_with_its_caller() {
     let Some(What::Exec(exec)) = &node_request.what else {
         panic!("{node_request:?}");
     };
-    assert_eq!(node.told().tasks[&exec.task_id].slot, 2);
+    assert_eq!(node.received().tasks[&exec.task_id].slot, 2);
     let (prints, printed) = mpsc::channel(4);
     let first = NodeExec {
         node_request: node_request.id.clone(),

@@ -82,9 +82,9 @@ impl Place {
     }
 
     /// A worker comes, and pretends to run whatever it is told to.
-    pub(crate) async fn worker(&self, name: &str) -> Hollow {
+    pub(crate) async fn worker(&self, name: &str) -> HollowNode {
         let tls = self.nodes[name].clone();
-        Hollow::start(name, self.address, tls).await
+        HollowNode::start(name, self.address, tls).await
     }
 
     /// Waits until something is so.
@@ -208,7 +208,7 @@ pub(crate) fn channel(address: SocketAddr, tls: Tls) -> Channel {
 
 /// What a hollow node has been told.
 #[derive(Default)]
-pub(crate) struct Told {
+pub(crate) struct Received {
     pub(crate) tasks: BTreeMap<String, Task>,
     pub(crate) secrets: BTreeMap<String, model::Secret>,
     pub(crate) revisions: BTreeMap<String, model::Revision>,
@@ -223,7 +223,7 @@ pub(crate) struct Told {
 
 /// What a hollow node leaves out.
 #[derive(Default)]
-pub(crate) struct Manners {
+pub(crate) struct HollowOptions {
     /// It doesn't say what it has programmed.
     pub(crate) acknowledges_nothing: AtomicBool,
     /// It doesn't speak when it is asked to.
@@ -231,16 +231,16 @@ pub(crate) struct Manners {
 }
 
 /// A node without containers.
-pub(crate) struct Hollow {
+pub(crate) struct HollowNode {
     pub(crate) dispatcher: DispatcherClient<Channel>,
     pub(crate) session_id: String,
-    pub(crate) told: Arc<Mutex<Told>>,
+    pub(crate) received: Arc<Mutex<Received>>,
     pub(crate) node_requests: mpsc::UnboundedReceiver<NodeRequest>,
-    pub(crate) manners: Arc<Manners>,
+    pub(crate) options: Arc<HollowOptions>,
     work: tokio::task::JoinHandle<()>,
 }
 
-impl Drop for Hollow {
+impl Drop for HollowNode {
     fn drop(&mut self) {
         self.work.abort();
     }
@@ -255,7 +255,7 @@ fn address_of(name: &str) -> String {
     Ipv4Addr::from(0x7f00_0000 | (number % (1 << 24))).to_string()
 }
 
-impl Hollow {
+impl HollowNode {
     async fn start(name: &str, address: SocketAddr, tls: Tls) -> Self {
         let mut dispatcher = DispatcherClient::new(channel(address, tls))
             .max_decoding_message_size(api::MAX_REPLY_BYTES);
@@ -269,31 +269,31 @@ impl Hollow {
         let first = messages.message().await.expect("a message").expect("one");
         assert!(!first.roots_pem.is_empty() && !first.manager_addresses.is_empty());
         let session_id = first.session_id;
-        let told = Arc::<Mutex<Told>>::default();
+        let received = Arc::<Mutex<Received>>::default();
         let (gives, node_requests) = mpsc::unbounded_channel();
-        let manners = Arc::<Manners>::default();
+        let options = Arc::<HollowOptions>::default();
         let mut pretended = Pretended {
             name: name.to_owned(),
             client: dispatcher.clone(),
             session_id: session_id.clone(),
-            told: told.clone(),
-            manners: manners.clone(),
+            received: received.clone(),
+            options: options.clone(),
             waiting: BTreeSet::new(),
         };
         let work = tokio::spawn(async move { pretended.live(messages, gives).await });
-        Hollow {
-            manners,
+        HollowNode {
+            options,
             dispatcher,
             session_id,
-            told,
+            received,
             node_requests,
             work,
         }
     }
 
     /// What it has been told.
-    pub(crate) fn told(&self) -> std::sync::MutexGuard<'_, Told> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn received(&self) -> std::sync::MutexGuard<'_, Received> {
+        self.received.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The next request.
@@ -308,7 +308,7 @@ impl Hollow {
         let asked = UpdateTasksRequest {
             session_id: self.session_id.clone(),
             updates: Vec::new(),
-            programmed: self.told().version,
+            programmed: self.received().version,
             problems: None,
         };
         let mut dispatcher = self.dispatcher.clone();
@@ -316,9 +316,9 @@ impl Hollow {
     }
 
     /// Waits until it has been told something.
-    pub(crate) async fn until(&self, what: &str, seen: impl Fn(&Told) -> bool) {
+    pub(crate) async fn until(&self, what: &str, seen: impl Fn(&Received) -> bool) {
         let mut wait = testkit::Wait::start();
-        while !seen(&self.told()) {
+        while !seen(&self.received()) {
             assert!(wait.pause_async().await, "{what}: the node was not told so");
         }
     }
@@ -329,8 +329,8 @@ struct Pretended {
     name: String,
     client: DispatcherClient<Channel>,
     session_id: String,
-    told: Arc<Mutex<Told>>,
-    manners: Arc<Manners>,
+    received: Arc<Mutex<Received>>,
+    options: Arc<HollowOptions>,
     /// Tasks that nothing was said of since they were told.
     waiting: BTreeSet<String>,
 }
@@ -363,8 +363,8 @@ impl Pretended {
                 }
                 message = session.message() => {
                     let Ok(Some(message)) = message else { return };
-                    let speaks = message.speak && !self.manners.is_mute.load(Ordering::SeqCst);
-                    self.told().session = message;
+                    let speaks = message.speak && !self.options.is_mute.load(Ordering::SeqCst);
+                    self.received().session = message;
                     if speaks {
                         let asked = HeartbeatRequest {
                             session_id: self.session_id.clone(),
@@ -377,15 +377,15 @@ impl Pretended {
         }
     }
 
-    fn told(&self) -> std::sync::MutexGuard<'_, Told> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    fn received(&self) -> std::sync::MutexGuard<'_, Received> {
+        self.received.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn answer(&mut self, message: AssignmentsMessage) {
         let version = message.version;
         self.take(message);
         let updates = self.updates();
-        let holds = self.manners.acknowledges_nothing.load(Ordering::SeqCst);
+        let holds = self.options.acknowledges_nothing.load(Ordering::SeqCst);
         let programmed = if holds { 0 } else { version };
         if updates.is_empty() && programmed == 0 {
             return;
@@ -400,58 +400,59 @@ impl Pretended {
     }
 
     fn take(&mut self, message: AssignmentsMessage) {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
         if message.version != 0 {
-            told.version = message.version;
+            received.version = message.version;
         }
         for put in message.put {
             match put.object.expect("an object") {
                 Object::Task(task) => {
                     let revision = model::Revision::id_of(&task.service_id, task.revision);
                     assert!(
-                        told.revisions.contains_key(&revision),
+                        received.revisions.contains_key(&revision),
                         "what it runs comes first"
                     );
                     self.waiting.insert(task.id.clone());
-                    told.tasks.insert(task.id.clone(), task);
+                    received.tasks.insert(task.id.clone(), task);
                 }
                 Object::Revision(revision) => {
-                    told.revisions.insert(revision.id.clone(), revision);
+                    received.revisions.insert(revision.id.clone(), revision);
                 }
-                Object::Secret(secret) => drop(told.secrets.insert(secret.id.clone(), secret)),
-                Object::Config(config) => drop(told.configs.insert(config.id.clone(), config)),
+                Object::Secret(secret) => drop(received.secrets.insert(secret.id.clone(), secret)),
+                Object::Config(config) => drop(received.configs.insert(config.id.clone(), config)),
                 Object::Network(network) => {
-                    told.networks.insert(network.id.clone(), network);
+                    received.networks.insert(network.id.clone(), network);
                 }
-                Object::Peer(peer) => drop(told.peers.insert(peer.node_id.clone(), peer)),
+                Object::Peer(peer) => drop(received.peers.insert(peer.node_id.clone(), peer)),
                 Object::Endpoints(endpoints) => {
-                    told.endpoints
+                    received
+                        .endpoints
                         .insert(endpoints.service_id.clone(), endpoints);
                 }
             }
         }
         for key in message.remove {
             match key.kind() {
-                Kind::Task => drop(told.tasks.remove(&key.id)),
-                Kind::Secret => drop(told.secrets.remove(&key.id)),
-                Kind::Revision => drop(told.revisions.remove(&key.id)),
-                Kind::Config => drop(told.configs.remove(&key.id)),
-                Kind::Network => drop(told.networks.remove(&key.id)),
-                Kind::Peer => drop(told.peers.remove(&key.id)),
-                Kind::Endpoints => drop(told.endpoints.remove(&key.id)),
+                Kind::Task => drop(received.tasks.remove(&key.id)),
+                Kind::Secret => drop(received.secrets.remove(&key.id)),
+                Kind::Revision => drop(received.revisions.remove(&key.id)),
+                Kind::Config => drop(received.configs.remove(&key.id)),
+                Kind::Network => drop(received.networks.remove(&key.id)),
+                Kind::Peer => drop(received.peers.remove(&key.id)),
+                Kind::Endpoints => drop(received.endpoints.remove(&key.id)),
             }
         }
     }
 
     /// Status updates for assigned tasks, except those that the node has no addresses for yet.
     fn updates(&mut self) -> Vec<TaskUpdate> {
-        let told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
         let mut updates = Vec::new();
         self.waiting.retain(|id| {
-            let Some(task) = told.tasks.get(id) else {
+            let Some(task) = received.tasks.get(id) else {
                 return false;
             };
-            let Some(addresses) = addresses(&told, &self.name, task) else {
+            let Some(addresses) = addresses(&received, &self.name, task) else {
                 return true;
             };
             updates.extend(next(task).map(|status| TaskUpdate {
@@ -468,13 +469,13 @@ impl Pretended {
 }
 
 /// The addresses of a task on its networks; none before the node has parts of all of them.
-fn addresses(told: &Told, node: &str, task: &Task) -> Option<Vec<TaskAddress>> {
+fn addresses(received: &Received, node: &str, task: &Task) -> Option<Vec<TaskAddress>> {
     let revision = model::Revision::id_of(&task.service_id, task.revision);
-    let number = told.tasks.keys().position(|id| *id == task.id)?;
-    let attached = told.revisions[&revision].task.networks.iter();
+    let number = received.tasks.keys().position(|id| *id == task.id)?;
+    let attached = received.revisions[&revision].task.networks.iter();
     attached
         .map(|attachment| {
-            let network = told
+            let network = received
                 .networks
                 .values()
                 .find(|network| network.spec.name == attachment.network)?;

@@ -42,8 +42,8 @@ impl Processes {
         if let Some(other) = self.live.insert(key, task.id.clone())
             && other != task.id
         {
-            let told = format!("slot {}: {other} and {}", task.slot, task.id);
-            self.doubled.push(told);
+            let received = format!("slot {}: {other} and {}", task.slot, task.id);
+            self.doubled.push(received);
         }
     }
 
@@ -68,15 +68,15 @@ pub(crate) fn lock(shared: &Shared) -> std::sync::MutexGuard<'_, Processes> {
 }
 
 /// A node that roams for as long as it is not dropped.
-pub(crate) struct Roaming(tokio::task::JoinHandle<()>);
+pub(crate) struct RoamingNode(tokio::task::JoinHandle<()>);
 
-impl Drop for Roaming {
+impl Drop for RoamingNode {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-impl Roaming {
+impl RoamingNode {
     pub(crate) fn start(
         name: &str,
         managers: Vec<SocketAddr>,
@@ -89,7 +89,7 @@ impl Roaming {
             tasks: BTreeMap::new(),
             version: 0,
         };
-        Roaming(tokio::spawn(async move {
+        RoamingNode(tokio::spawn(async move {
             for manager in managers.iter().cycle() {
                 // It ends when the manager does, or another one leads.
                 let _ = node.session(*manager, tls.clone()).await;
@@ -136,7 +136,7 @@ impl Node {
                     self.take(message);
                     self.tell(&mut dispatcher, &session_id).await?;
                 }
-                told = session.message() => drop(told?.ok_or_else(over)?),
+                received = session.message() => drop(received?.ok_or_else(over)?),
                 _ = beat.tick() => {
                     self.fail();
                     self.tell(&mut dispatcher, &session_id).await?;

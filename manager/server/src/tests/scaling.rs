@@ -5,19 +5,19 @@ use std::time::Duration;
 use api::v1::*;
 use model::{Autoscale, ServiceMode};
 
-use crate::tests::place::{Hollow, Place};
+use crate::tests::place::{HollowNode, Place};
 use crate::tests::services::{create, spec};
 
 /// Tells, as long as it is not dropped, that each task of the node uses so many processors.
-fn busy(node: &Hollow, cpus: f64) -> tokio::task::JoinHandle<()> {
+fn busy(node: &HollowNode, cpus: f64) -> tokio::task::JoinHandle<()> {
     let mut dispatcher = node.dispatcher.clone();
-    let told = node.told.clone();
+    let received = node.received.clone();
     let session_id = node.session_id.clone();
     tokio::spawn(async move {
         loop {
             let tasks: Vec<String> = {
-                let told = told.lock().expect("a lock");
-                told.tasks.keys().cloned().collect()
+                let received = received.lock().expect("a lock");
+                received.tasks.keys().cloned().collect()
             };
             let usage = tasks.into_iter().map(|task_id| TaskUsage {
                 task_id,

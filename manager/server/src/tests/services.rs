@@ -197,11 +197,11 @@ async fn a_secret_goes_only_where_it_is_needed_and_is_never_shown() {
     create(&mut place, with.clone()).await;
     place.running("web", 1).await;
     {
-        let told = nodes.0.told();
-        let secret = told.secrets.get(&shown.id).expect("the secret");
+        let received = nodes.0.received();
+        let secret = received.secrets.get(&shown.id).expect("the secret");
         assert_eq!(secret.spec.data, "hunter2");
     }
-    assert!(nodes.1.told().secrets.is_empty());
+    assert!(nodes.1.received().secrets.is_empty());
     let asked = RemoveSecretRequest {
         secret: "password".to_owned(),
     };
@@ -231,7 +231,7 @@ async fn a_secret_goes_only_where_it_is_needed_and_is_never_shown() {
         .expect("updated");
     nodes
         .0
-        .until("the secret is gone", |told| told.secrets.is_empty())
+        .until("the secret is gone", |received| received.secrets.is_empty())
         .await;
     place.control.remove_secret(asked).await.expect("removed");
 }

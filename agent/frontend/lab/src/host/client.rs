@@ -9,7 +9,7 @@ use std::process::Command;
 
 use sys::background;
 
-use super::protocol::{Answer, Request, Status};
+use super::protocol::{Request, Response, Status};
 use crate::error::{Error, Result};
 use crate::plan::Plan;
 
@@ -95,7 +95,7 @@ pub(crate) fn ask(plan: &Plan, host: &str, request: &Request) -> Result<HolderCo
     if text.is_empty() {
         return Err(lost(std::io::ErrorKind::UnexpectedEof.into()));
     }
-    let answer: Answer = serde_json::from_str(&text)
+    let answer: Response = serde_json::from_str(&text)
         .map_err(std::io::Error::from)
         .map_err(Error::system("read the answer of host", host))?;
     match answer {

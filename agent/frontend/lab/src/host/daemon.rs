@@ -16,7 +16,7 @@ use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use nix::unistd::Pid;
 use sys::error::at;
 
-use super::protocol::{Answer, Daemon, Request, Status};
+use super::protocol::{Daemon, Request, Response, Status};
 use super::relay;
 
 /// How long a signal may take.
@@ -41,7 +41,7 @@ impl DaemonSupervisor {
     }
 
     /// Handles a request.
-    pub(super) fn handle(&self, request: &Request) -> Answer {
+    pub(super) fn handle(&self, request: &Request) -> Response {
         let mut daemon = self.lock();
         *daemon = current_state(*daemon);
         if let Some(refusal) = daemon.refusal(request) {

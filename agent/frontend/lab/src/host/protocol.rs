@@ -21,12 +21,12 @@ pub(crate) enum Request {
     /// Continue it with SIGCONT.
     Unpause,
     /// Connect a host to the switch, and carry its frames. Only the switch gets this request.
-    Connect(Cable),
+    Connect(ImpairedLink),
 }
 
 /// A host whose link is not perfect.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Cable {
+pub(crate) struct ImpairedLink {
     pub(crate) node: Node,
     /// The PID of the host's holder.
     pub(crate) holder: i32,
@@ -35,7 +35,7 @@ pub(crate) struct Cable {
 }
 
 /// The reply: the new status, or an error that follows the node's name.
-pub(crate) type Answer = Result<Status, String>;
+pub(crate) type Response = Result<Status, String>;
 
 /// A host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

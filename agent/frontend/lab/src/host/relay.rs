@@ -11,7 +11,7 @@ use std::time::Instant;
 use network::{Switch, SwitchPort};
 
 use super::daemon::spawn_thread;
-use super::protocol::Cable;
+use super::protocol::ImpairedLink;
 use crate::error::{Error, Result};
 use crate::link::Link;
 use crate::plan::LINK;
@@ -20,7 +20,7 @@ use crate::plan::LINK;
 const MAX_FRAMES: usize = 16_384;
 
 /// Connects a host to the switch in this process's namespace, for as long as this process runs.
-pub(super) fn connect(cable: &Cable) -> Result<()> {
+pub(super) fn connect(cable: &ImpairedLink) -> Result<()> {
     let open = |path: String| match File::open(&path) {
         Ok(file) => Ok(OwnedFd::from(file)),
         Err(error) => Err(Error::system("open", &path)(error)),

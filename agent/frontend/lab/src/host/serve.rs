@@ -17,7 +17,7 @@ use nix::unistd::{close, sethostname};
 use sys::background;
 
 use super::daemon::{DaemonSupervisor, spawn_thread};
-use super::protocol::{Answer, Request};
+use super::protocol::{Request, Response};
 use crate::cgroups;
 use crate::error::{Error, Result};
 use crate::plan::invalid;
@@ -106,7 +106,7 @@ fn handle_connection(connection: UnixStream, supervisor: &DaemonSupervisor) -> i
     connection.set_read_timeout(Some(Duration::from_secs(5)))?;
     let mut line = String::new();
     BufReader::new(&connection).read_line(&mut line)?;
-    let answer: Answer = match serde_json::from_str::<Request>(&line) {
+    let answer: Response = match serde_json::from_str::<Request>(&line) {
         Ok(request) => supervisor.handle(&request),
         Err(error) => Err(format!("does not understand {line:?}: {error}")),
     };

@@ -32,7 +32,7 @@ pub use lines::check_frontend;
 pub use mount::{CacheSharing, Mount, MountKind, Permissions};
 pub use parse::Dockerfile;
 pub use pattern::{Pattern, PatternError};
-pub use plan::{Options, Planned, global_argument, plan};
+pub use plan::{Options, PlanOutcome, global_argument, plan};
 pub use step::{Action, Copy, ImageName, Input, Network, Plan, Run, Script, Source, Stage, Step};
 pub use url::{GitSource, GitUrlError, is_git_url, without_password};
 

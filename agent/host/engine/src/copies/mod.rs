@@ -35,7 +35,7 @@ pub use backup::{
 };
 pub use capture::{Capture, CaptureTiming};
 pub use replace::Activation;
-pub use restore::{Download, Fetched, Restore};
+pub use restore::{Download, Restore, RestoredData};
 pub use snapshot::snapshot_name;
 pub use store::{CopyInfo, Origin, Place, StoredCopy};
 pub use transfer::{Sender, Wire};

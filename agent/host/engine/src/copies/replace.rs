@@ -11,7 +11,7 @@ use spec::volume::BEFORE_RESTORE;
 use sys::files::Durable;
 
 use super::backup::SCHEDULE;
-use super::restore::{Fetched, Restore};
+use super::restore::{Restore, RestoredData};
 use super::snapshot::{DIVERGED, snapshot_name};
 use super::store::{
     CopyInfo, DATA, Draft, Origin, Place, now, read_info, refusal, sync_file_system, write_info,
@@ -89,7 +89,7 @@ impl Copies<'_> {
     }
 
     /// The first half of a restore, for [`Copies::activate`]. Containers may run.
-    pub fn stage(&self, restore: &Restore, place: &Place) -> Result<Fetched> {
+    pub fn stage(&self, restore: &Restore, place: &Place) -> Result<RestoredData> {
         let (drafts, fetched) = self.fetch(restore)?;
         for (volume, draft) in restore.volumes().iter().zip(drafts) {
             self.remove(volume, place)?;

@@ -50,7 +50,7 @@ pub struct Download {
 }
 
 /// What the files of a restore show.
-pub struct Fetched {
+pub struct RestoredData {
     /// The instant; of several, the earliest.
     pub taken_at: Timestamp,
     /// The backup of each [`Download`].
@@ -90,7 +90,7 @@ impl Restore {
 
 impl Copies<'_> {
     /// Returns a draft for each of [`Restore::volumes`].
-    pub(super) fn fetch(&self, restore: &Restore) -> Result<(Vec<Draft>, Fetched)> {
+    pub(super) fn fetch(&self, restore: &Restore) -> Result<(Vec<Draft>, RestoredData)> {
         let mut backups = Vec::new();
         let (drafts, taken_at) = match restore {
             Restore::Copies {
@@ -125,7 +125,7 @@ impl Copies<'_> {
             crash::mark(&draft.directory)?;
             described.push(draft);
         }
-        Ok((described, Fetched { taken_at, backups }))
+        Ok((described, RestoredData { taken_at, backups }))
     }
 
     fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Drafts, Timestamp)> {

@@ -81,7 +81,7 @@ impl Nft {
         family: Family,
         table: &str,
         set: &str,
-    ) -> io::Result<BTreeSet<Held>> {
+    ) -> io::Result<BTreeSet<WireElement>> {
         let mut question = Attributes::default();
         question.put_str(1, table).put_str(2, set);
         let request = wire::request(Kind::GetSetElem, DUMP, Some(family), &question.bytes);
@@ -98,7 +98,7 @@ const NLM_F_ACK: u16 = 4;
 
 /// An element as it is on the wire.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Held {
+pub(super) struct WireElement {
     pub(super) key: Vec<u8>,
     pub(super) flags: u32,
     value: Vec<u8>,
@@ -106,11 +106,11 @@ pub(super) struct Held {
     verdict: Option<(Vec<u8>, String)>,
 }
 
-fn read_list(list: &[u8]) -> impl Iterator<Item = Held> {
+fn read_list(list: &[u8]) -> impl Iterator<Item = WireElement> {
     attributes(list).map(|(_, element)| {
         let data = find(element, 2).unwrap_or_default();
         let flags = find(element, 3).and_then(|flags| flags.try_into().ok());
-        Held {
+        WireElement {
             key: find(element, 1)
                 .and_then(|key| find(key, 1))
                 .unwrap_or_default()
@@ -125,7 +125,7 @@ fn read_list(list: &[u8]) -> impl Iterator<Item = Held> {
     })
 }
 
-fn expected_elements(set: &Set) -> BTreeSet<Held> {
+fn expected_elements(set: &Set) -> BTreeSet<WireElement> {
     let mut list = Attributes::default();
     for element in &set.elements {
         element.list(&mut list);

@@ -13,7 +13,7 @@ use connections::Client;
 use foldhash::quality::FixedState;
 use http::Method;
 
-use super::witnesses::Reputation;
+use super::visitors::Reputation;
 
 const SLOTS: usize = 1 << 17;
 /// Each slot has the upper half of a fact's hash, and a value in its lower half.
@@ -89,7 +89,7 @@ impl Memory {
     }
 
     /// Returns how much it would mean if this request failed.
-    pub(super) fn standing(&self, visit: &Visit<'_>, now: u64) -> Reputation {
+    pub(super) fn reputation(&self, visit: &Visit<'_>, now: u64) -> Reputation {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
         let headers = visit.headers;
@@ -198,7 +198,7 @@ mod tests {
             (Method::GET, "/", 1, 1, Regular),
             (Method::GET, "/", 1, 2, OnlyUser),
         ] {
-            let found = memory.standing(&visit(&method, target, visitor), minutes * MINUTE_MS);
+            let found = memory.reputation(&visit(&method, target, visitor), minutes * MINUTE_MS);
             assert_eq!(found, expected, "{method} {target}");
         }
     }

@@ -1,14 +1,14 @@
 //! Gathers the [`ResponseCounts`] by which updates and alerts are decided.
 //!
 //! Anybody can send a request that every version fails. So a failure is only held against a task if
-//! - requests of its kind have worked (`memory`), and enough visitors agree (`witnesses`), or
+//! - requests of its kind have worked (`memory`), and enough visitors agree (`visitors`), or
 //! - the front page fails too, which the ingress finds out with a request of its own (`probe`).
 //!
 //! The access log, the history and the metrics have all failures.
 
 mod memory;
 pub(crate) mod probe;
-mod witnesses;
+mod visitors;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
@@ -20,7 +20,7 @@ use crate::clock;
 use crate::mutex::lock;
 use memory::Memory;
 pub(crate) use memory::Visit;
-use witnesses::{Reputation, Witnesses};
+use visitors::{FailedVisitors, Reputation};
 
 /// A visitor who leaves without an answer after this time was kept waiting.
 pub(crate) const LONG_WAIT: Duration = Duration::from_secs(2);
@@ -72,7 +72,7 @@ impl ServiceEvidence {
 
     /// Whether a request of this kind has worked before.
     pub(crate) fn knows(&self, visit: &Visit<'_>) -> bool {
-        self.memory.standing(visit, clock::now()) != Reputation::UnknownRequest
+        self.memory.reputation(visit, clock::now()) != Reputation::UnknownRequest
     }
 }
 
@@ -97,7 +97,7 @@ pub(crate) struct TaskEvidence {
 struct Findings {
     /// The counters of failures and probes.
     answers: ResponseCounts,
-    witnesses: Witnesses,
+    failed_visitors: FailedVisitors,
     /// The failures that the next probe confirms or dismisses.
     doubtful: u64,
     /// Whether a probe has confirmed failures, and none has worked since.
@@ -140,9 +140,12 @@ impl TaskEvidence {
                 lock(&self.slow_path).doubtful += 1;
             }
             RequestOutcome::Abandoned(_) | RequestOutcome::Failed => {
-                let standing = service.memory.standing(visit, now);
+                let reputation = service.memory.reputation(visit, now);
                 let mut findings = lock(&self.slow_path);
-                if findings.witnesses.confirm(visit.visitor, standing, now) {
+                if findings
+                    .failed_visitors
+                    .confirm(visit.visitor, reputation, now)
+                {
                     self.count_failures(&mut findings, 1);
                 } else {
                     findings.doubtful += 1;

@@ -65,21 +65,21 @@ pub(crate) struct ClientConnection {
     timeout_ms: AtomicU64,
     /// The permits for the connection's buffers, which grow and never shrink.
     buffer_permits: Mutex<Vec<Permit>>,
-    _counted: Counted,
+    _counted: ConnectionGuard,
 }
 
 /// Counts a connection as long as it lives.
 #[derive(Debug)]
-pub(crate) struct Counted(Arc<AtomicUsize>);
+pub(crate) struct ConnectionGuard(Arc<AtomicUsize>);
 
-impl Counted {
+impl ConnectionGuard {
     pub(crate) fn new(connections: &Arc<AtomicUsize>) -> Self {
         connections.fetch_add(1, Relaxed);
-        Counted(connections.clone())
+        ConnectionGuard(connections.clone())
     }
 }
 
-impl Drop for Counted {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Relaxed);
     }
@@ -92,7 +92,7 @@ impl ClientConnection {
         peer: Visitor,
         announced: Option<IpAddr>,
         permit: Permit,
-        counted: Counted,
+        counted: ConnectionGuard,
     ) -> Self {
         Self {
             port,

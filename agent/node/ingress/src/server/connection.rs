@@ -21,7 +21,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::backlog::{Queued, paced};
-use super::client_connection::{ClientConnection, Counted, Visitor};
+use super::client_connection::{ClientConnection, ConnectionGuard, Visitor};
 use super::interim::WithInterim;
 use super::metered::{Metered, SILENT, set_timeout};
 use super::permits::Permit;
@@ -56,7 +56,7 @@ pub(crate) struct Accepted {
 }
 
 /// Serves a client until it or the port is gone.
-pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: Counted) {
+pub(crate) async fn serve(thread: usize, accepted: Accepted, counted: ConnectionGuard) {
     let Accepted {
         stream,
         client,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::MissedTickBehavior;
 
-use super::client_connection::Counted;
+use super::client_connection::ConnectionGuard;
 use super::connection::{self, Accepted};
 use super::permits::Permits;
 use crate::log;
@@ -28,7 +28,7 @@ pub(crate) struct Workers {
 
 #[derive(Debug)]
 struct Thread {
-    queue: UnboundedSender<(Accepted, Counted)>,
+    queue: UnboundedSender<(Accepted, ConnectionGuard)>,
     connections: Arc<AtomicUsize>,
 }
 
@@ -78,14 +78,14 @@ impl Workers {
             .iter()
             .min_by_key(|thread| thread.connections.load(Relaxed));
         if let Some(thread) = thread {
-            let counted = Counted::new(&thread.connections);
+            let counted = ConnectionGuard::new(&thread.connections);
             // Threads only end with the process.
             let _ = thread.queue.send((accepted, counted));
         }
     }
 }
 
-async fn work(number: usize, mut accepted: UnboundedReceiver<(Accepted, Counted)>) {
+async fn work(number: usize, mut accepted: UnboundedReceiver<(Accepted, ConnectionGuard)>) {
     let mut flush = tokio::time::interval(Duration::from_millis(250));
     flush.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut batch = Vec::new();

@@ -49,7 +49,7 @@ use watcher::SharedWatcher;
 use crate::assigned_task::AssignedTask;
 use crate::distribution::Distribution;
 use crate::executor::{
-    Container, Executor, GraceExtension, LogOptions, Logs, NetworkReport, Pulled, Reading,
+    Container, Executor, GraceExtension, LogOptions, Logs, NetworkReport, PullCounters, Reading,
 };
 use crate::fabric::DesiredNetworkState;
 use crate::failure::{Failure, absent};
@@ -268,7 +268,7 @@ impl Executor for EngineExecutor {
         Some(self.0.docker_socket.clone())
     }
 
-    fn pulled(&self) -> Pulled {
+    fn pulled(&self) -> PullCounters {
         self.0.pulls.counted()
     }
 

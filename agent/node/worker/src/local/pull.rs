@@ -13,7 +13,7 @@ use spec::mode::PullPolicy;
 use tokio::sync::{Mutex, Semaphore, oneshot};
 
 use crate::distribution::Distribution;
-use crate::executor::Pulled;
+use crate::executor::PullCounters;
 use crate::failure::Failure;
 
 /// How many images are pulled at once.
@@ -26,7 +26,7 @@ pub(crate) struct Pulls {
     distribution: Arc<Distribution>,
     permits: Semaphore,
     images: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
-    counted: std::sync::Mutex<Pulled>,
+    counted: std::sync::Mutex<PullCounters>,
 }
 
 impl Pulls {
@@ -45,7 +45,7 @@ impl Pulls {
     }
 
     /// Returns the counts of the pulls that were carried out so far.
-    pub(super) fn counted(&self) -> Pulled {
+    pub(super) fn counted(&self) -> PullCounters {
         *self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -27,7 +27,7 @@ const SLICE_BITS: u8 = 10;
 const MAX_NAMED: usize = 3;
 
 /// The reason why the tasks of a service can't get addresses, by service.
-pub(super) type Shortages = BTreeMap<String, String>;
+pub(super) type AddressShortages = BTreeMap<String, String>;
 
 /// The users of a network on a node.
 #[derive(Default)]
@@ -50,11 +50,11 @@ pub(super) fn allocate(
     networks: &mut Networks,
     now: Timestamp,
     plan: &mut Plan,
-) -> Shortages {
+) -> AddressShortages {
     let mut uses = uses(view, networks);
     let mut taken = addresses(view);
     let mut requested = requested_addresses(view, networks);
-    let mut shortages = Shortages::new();
+    let mut shortages = AddressShortages::new();
     for network in networks.values_mut() {
         let Ok(range) = network.subnet.parse::<Ipv4Net>() else {
             network.slices.clear();

@@ -8,7 +8,7 @@ use model::{
 use store::Change;
 
 use super::world::{BAD, FLAKY, MISSING, SICK, SLOW, World, web};
-use crate::trials::{Answers, Trials};
+use crate::trials::{TaskResponses, Trials};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_mins(1);
@@ -116,7 +116,7 @@ fn the_old_task_of_a_site_stays_until_the_new_one_has_answered_under_any_leader(
         let (mut world, id) = running(site("v1"), &[80]);
         world.up(site("v2"));
         let mut trials = Trials::default();
-        let mut answers = Answers::new();
+        let mut answers = TaskResponses::new();
 
         for second in 0..90 {
             if second == 10 {

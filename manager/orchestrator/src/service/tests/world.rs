@@ -35,7 +35,7 @@ pub(super) struct World {
     /// Where the nodes say that all tasks listen.
     pub(super) listening: Option<model::Listening>,
     /// The counters that the nodes have reported.
-    pub(super) answers: crate::trials::Answers,
+    pub(super) answers: crate::trials::TaskResponses,
     /// Tasks that were on a node when that was down.
     cut_off: BTreeSet<String>,
     version: u64,

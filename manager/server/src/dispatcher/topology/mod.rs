@@ -63,7 +63,7 @@ struct Members {
 
 /// What a node needs to know, by ids.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Needed<'a> {
+pub(super) struct NeededObjects<'a> {
     pub(super) networks: BTreeSet<&'a str>,
     /// The services, each with its digest.
     pub(super) services: BTreeMap<&'a str, u64>,
@@ -123,10 +123,10 @@ impl Topology {
     }
 
     /// What a node needs to know.
-    pub(super) fn needed_by(&self, node: &str) -> Needed<'_> {
+    pub(super) fn needed_by(&self, node: &str) -> NeededObjects<'_> {
         let own = self.networks_of.get(node);
         if own.is_none() && self.publishing.is_empty() {
-            return Needed::default();
+            return NeededObjects::default();
         }
         let own = || own.into_iter().flatten();
         // A node without encryption would send this traffic in plain text.
@@ -162,7 +162,7 @@ impl Topology {
             let itself = self.peers.get_key_value(node).map(|(id, _)| id);
             nodes.chain(itself).filter_map(known).collect()
         };
-        Needed {
+        NeededObjects {
             networks,
             services: services.collect(),
             peers,

@@ -26,7 +26,7 @@ async fn its_session_ends_in_order_and_the_next_begins_without_another_question(
     let ending = async {
         loop {
             match session.message().await {
-                Ok(told) => assert!(told.is_some(), "it ends without a word"),
+                Ok(received) => assert!(received.is_some(), "it ends without a word"),
                 Err(status) => break status,
             }
         }
@@ -37,7 +37,7 @@ async fn its_session_ends_in_order_and_the_next_begins_without_another_question(
     let cause = std::error::Error::source(&end);
     assert!(cause.is_none(), "the connection is as it was: {end:?}");
     let next = node.session(asked).await.expect("the next leader's");
-    let told = next.into_inner().message().await.expect("a message");
-    assert!(told.is_some_and(|told| !told.session_id.is_empty()));
+    let received = next.into_inner().message().await.expect("a message");
+    assert!(received.is_some_and(|received| !received.session_id.is_empty()));
     stopping.await.expect("it stops");
 }

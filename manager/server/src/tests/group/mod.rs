@@ -21,7 +21,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Response, Status};
 
 use crate::tests::place::{channel, cluster, description, node};
-use crate::tests::roaming::{Roaming, Shared, lock};
+use crate::tests::roaming::{RoamingNode, Shared, lock};
 use crate::tests::services::spec;
 use crate::{Listening, Manager, ManagerSetup, Tls, timings};
 
@@ -146,10 +146,10 @@ impl Group {
         }
     }
 
-    fn roaming(&self, name: &'static str, processes: &Shared) -> Roaming {
+    fn roaming(&self, name: &'static str, processes: &Shared) -> RoamingNode {
         let managers = self.managers.values().map(|(_, address, _)| *address);
         let tls = self.workers[name].clone();
-        Roaming::start(name, managers.collect(), tls, processes.clone())
+        RoamingNode::start(name, managers.collect(), tls, processes.clone())
     }
 }
 
@@ -251,8 +251,8 @@ async fn the_leader_is_lost_and_nobody_notices_but_the_managers() {
     group
         .until("web runs again", |view| {
             let failed = view.tasks().get(&before[0]);
-            let told = failed.is_none_or(|task| task.status.state() == TaskState::Failed);
-            told && runs(view, "web", 6)
+            let received = failed.is_none_or(|task| task.status.state() == TaskState::Failed);
+            received && runs(view, "web", 6)
         })
         .await;
     let view = group.view();
@@ -312,9 +312,9 @@ async fn a_leader_that_stops_leaves_nobody_waiting() {
     let asked = AssignmentsRequest {
         session_id: session_id.clone(),
     };
-    let mut told = answered(asked, async |asked| node.clone().assignments(asked).await).await;
+    let mut received = answered(asked, async |asked| node.clone().assignments(asked).await).await;
     let task: Task = loop {
-        let message = told.message().await.expect("a message").expect("one");
+        let message = received.message().await.expect("a message").expect("one");
         let mut objects = message.put.into_iter().filter_map(|put| put.object);
         let task = objects.find_map(|object| match object {
             Object::Task(task) => Some(task),
@@ -357,7 +357,11 @@ async fn a_leader_that_stops_leaves_nobody_waiting() {
         assert!(answer.is_err(), "nothing was written: {answer:?}");
     }
     let ending = async {
-        while told.message().await.is_ok_and(|message| message.is_some()) {}
+        while received
+            .message()
+            .await
+            .is_ok_and(|message| message.is_some())
+        {}
         while session
             .message()
             .await

@@ -88,7 +88,7 @@ pub(super) enum Request {
 
 /// Answers a [`Request`]. Most variants have the name of the request that they answer.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Answer {
+pub(super) enum Response {
     /// The request has failed, and this is the error with all its causes.
     Failed {
         message: String,

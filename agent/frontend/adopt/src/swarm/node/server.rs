@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde_json::json;
 use sys::lock::Lock;
 
-use super::protocol::{Answer, Identity, Inventory, Observed, Request, Work};
+use super::protocol::{Identity, Inventory, Observed, Request, Response, Work};
 use crate::docker::{SERVICE_ID_LABEL, load_image};
 use crate::error::{Error, Result};
 use crate::files::{self, Files};
@@ -33,7 +33,7 @@ pub(crate) fn serve(context: &Context) -> Result<()> {
         }
         let line = match answer.and_then(|answer| Ok(serde_json::to_string(&answer)?)) {
             Ok(line) => line,
-            Err(error) => serde_json::to_string(&Answer::Failed {
+            Err(error) => serde_json::to_string(&Response::Failed {
                 message: sys::error::chain(&error),
             })?,
         };
@@ -49,51 +49,51 @@ struct Server<'a> {
 }
 
 impl Server<'_> {
-    fn answer(&mut self, request: Request) -> Result<Answer> {
+    fn answer(&mut self, request: Request) -> Result<Response> {
         let context = self.context;
         let Context { docker, engine, .. } = context;
-        let done = |()| Answer::Done;
+        let done = |()| Response::Done;
         match request {
-            Request::Identify => Ok(Answer::Identify(Identity::of(docker.info.node_id()))),
-            Request::Survey => Ok(Answer::Survey(Box::new(self.survey()?))),
-            Request::FreeBytes => volumes::free_bytes(engine).map(Answer::FreeBytes),
-            Request::Tasks { services } => self.tasks(&services).map(Answer::Tasks),
+            Request::Identify => Ok(Response::Identify(Identity::of(docker.info.node_id()))),
+            Request::Survey => Ok(Response::Survey(Box::new(self.survey()?))),
+            Request::FreeBytes => volumes::free_bytes(engine).map(Response::FreeBytes),
+            Request::Tasks { services } => self.tasks(&services).map(Response::Tasks),
             Request::Observe { container } => {
-                Ok(Answer::Observe(self.observe(&container)?.map(Box::new)))
+                Ok(Response::Observe(self.observe(&container)?.map(Box::new)))
             }
-            Request::Listening { container } => self.listening(&container).map(Answer::Listening),
+            Request::Listening { container } => self.listening(&container).map(Response::Listening),
             Request::Protect { stacks } => written::protect(engine, &stacks).map(done),
             Request::WrittenInMini { stacks, save } => {
                 self.lock()?;
-                written::in_mini(context, &stacks, save).map(Answer::WrittenInMini)
+                written::in_mini(context, &stacks, save).map(Response::WrittenInMini)
             }
             Request::WrittenInSwarm { container, known } => {
                 self.lock()?;
-                written::in_swarm(context, &container, &known).map(Answer::WrittenInSwarm)
+                written::in_swarm(context, &container, &known).map(Response::WrittenInSwarm)
             }
             Request::RemoveTasks { stacks } => written::remove(engine, &stacks).map(done),
             Request::NotListening { ports_by_service } => self
                 .not_listening(&ports_by_service)
-                .map(Answer::NotListening),
+                .map(Response::NotListening),
             Request::Share { ports, is_wanted } => {
                 mesh::share(engine.networks().of_node(), &ports, is_wanted).map(done)
             }
             Request::NotForwarded { ports } => {
-                mesh::not_forwarded(&ports).map(Answer::NotForwarded)
+                mesh::not_forwarded(&ports).map(Response::NotForwarded)
             }
             Request::Bypass { ports, is_wanted } => mesh::set_bypass(&ports, is_wanted).map(done),
             Request::Drain { containers } => self.drain(&containers).map(done),
             Request::ReadFile { container, path } => {
-                self.read_file(&container, &path).map(Answer::ReadFile)
+                self.read_file(&container, &path).map(Response::ReadFile)
             }
             Request::SaveImage { id } => self.save_image(&id).map(done),
             Request::Prepare { attempt, work } => self.prepare(&attempt, &work).map(done),
-            Request::Complete => self.copies.complete(engine, docker).map(Answer::Complete),
+            Request::Complete => self.copies.complete(engine, docker).map(Response::Complete),
             Request::CheckUnchanged { volumes, completed } => {
                 volumes::check_unchanged(&volumes, completed).map(done)
             }
             Request::Writer { attempt, stacks } => {
-                self.writer(&attempt, &stacks).map(Answer::Writer)
+                self.writer(&attempt, &stacks).map(Response::Writer)
             }
             Request::Release {
                 attempt,
@@ -101,7 +101,7 @@ impl Server<'_> {
                 stacks,
             } => self
                 .release(&attempt, completed, &stacks)
-                .map(Answer::Release),
+                .map(Response::Release),
         }
     }
 

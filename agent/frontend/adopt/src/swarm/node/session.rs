@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
 
-use super::protocol::{Answer, Identity, Inventory, Observed, Request, Work};
+use super::protocol::{Identity, Inventory, Observed, Request, Response, Work};
 use crate::error::{Error, Result, fail};
 use crate::json;
 use crate::swarm::mesh;
@@ -49,7 +49,7 @@ impl Session {
     /// Returns whether this is Swarm's node `id`, and has the same version of mini as the manager.
     pub(crate) fn identify(&self, id: &str) -> Result<bool> {
         match self.ask(&Request::Identify)? {
-            Answer::Identify(identity) => Ok(identity == Identity::of(Some(id))),
+            Response::Identify(identity) => Ok(identity == Identity::of(Some(id))),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -57,7 +57,7 @@ impl Session {
     /// Lists the containers and volumes of the node.
     pub(crate) fn survey(&self) -> Result<Inventory> {
         match self.ask(&Request::Survey)? {
-            Answer::Survey(inventory) => Ok(*inventory),
+            Response::Survey(inventory) => Ok(*inventory),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -65,7 +65,7 @@ impl Session {
     /// Returns the bytes that are available for mini's volumes.
     pub(crate) fn free_bytes(&self) -> Result<u64> {
         match self.ask(&Request::FreeBytes)? {
-            Answer::FreeBytes(bytes) => Ok(bytes),
+            Response::FreeBytes(bytes) => Ok(bytes),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -76,7 +76,7 @@ impl Session {
             services: services.clone(),
         };
         match self.ask(&request)? {
-            Answer::Tasks(containers) => Ok(containers),
+            Response::Tasks(containers) => Ok(containers),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -87,7 +87,7 @@ impl Session {
             container: container.to_owned(),
         };
         match self.ask(&request)? {
-            Answer::Observe(observed) => Ok(observed),
+            Response::Observe(observed) => Ok(observed),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -98,7 +98,7 @@ impl Session {
             container: container.to_owned(),
         };
         match self.ask(&request)? {
-            Answer::Listening(ports) => Ok(ports),
+            Response::Listening(ports) => Ok(ports),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -123,7 +123,7 @@ impl Session {
             save,
         };
         match self.ask(&request)? {
-            Answer::WrittenInMini(lines) => Ok(lines),
+            Response::WrittenInMini(lines) => Ok(lines),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -139,7 +139,7 @@ impl Session {
             known: known.clone(),
         };
         match self.ask(&request)? {
-            Answer::WrittenInSwarm(task) => Ok(task),
+            Response::WrittenInSwarm(task) => Ok(task),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -161,7 +161,7 @@ impl Session {
             ports_by_service: ports_by_service.clone(),
         };
         match self.ask(&request)? {
-            Answer::NotListening(why) => Ok(why),
+            Response::NotListening(why) => Ok(why),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -181,7 +181,7 @@ impl Session {
             ports: ports.clone(),
         };
         match self.ask(&request)? {
-            Answer::NotForwarded(port) => Ok(port),
+            Response::NotForwarded(port) => Ok(port),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -210,7 +210,7 @@ impl Session {
             path: path.to_owned(),
         };
         match self.ask(&request)? {
-            Answer::ReadFile(content) => Ok(content),
+            Response::ReadFile(content) => Ok(content),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -233,7 +233,7 @@ impl Session {
     /// Makes the copies exact and durable, and returns when that was by the node's clock.
     pub(crate) fn complete(&self) -> Result<Timestamp> {
         match self.ask(&Request::Complete)? {
-            Answer::Complete(time) => Ok(time),
+            Response::Complete(time) => Ok(time),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -258,7 +258,7 @@ impl Session {
             stacks: stacks.clone(),
         };
         match self.ask(&request)? {
-            Answer::Writer(name) => Ok(name),
+            Response::Writer(name) => Ok(name),
             _ => Err(self.wrong_answer()),
         }
     }
@@ -277,19 +277,19 @@ impl Session {
             stacks: stacks.clone(),
         };
         match self.ask(&request)? {
-            Answer::Release(lines) => Ok(lines),
+            Response::Release(lines) => Ok(lines),
             _ => Err(self.wrong_answer()),
         }
     }
 
     fn carry_out(&self, request: &Request) -> Result<()> {
         match self.ask(request)? {
-            Answer::Done => Ok(()),
+            Response::Done => Ok(()),
             _ => Err(self.wrong_answer()),
         }
     }
 
-    fn ask(&self, request: &Request) -> Result<Answer> {
+    fn ask(&self, request: &Request) -> Result<Response> {
         self.send(request)?;
         let node = &self.node;
         let mut line = String::new();
@@ -300,7 +300,7 @@ impl Session {
             );
         }
         match json::parse(&line).map_err(Error::unreadable(format!("the answer of {node}")))? {
-            Answer::Failed { message } => fail!("{node}: {message}"),
+            Response::Failed { message } => fail!("{node}: {message}"),
             answer => Ok(answer),
         }
     }

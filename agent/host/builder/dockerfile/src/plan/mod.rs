@@ -38,7 +38,7 @@ pub struct Options {
 
 /// The result of planning.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Planned {
+pub enum PlanOutcome {
     /// The plan is complete.
     Ready(Plan),
     /// Plan again with the configurations of these images. Each comes with the first instruction
@@ -55,7 +55,7 @@ pub fn plan(
     file: &Dockerfile,
     options: &Options,
     images: &BTreeMap<ImageName, Config>,
-) -> Result<Planned, Error> {
+) -> Result<PlanOutcome, Error> {
     let target = target(file, options.target.as_deref())?;
     let mut planner = Planner {
         file,
@@ -70,11 +70,11 @@ pub fn plan(
     let planned = planner.stage(target);
     // A mistake may be due to a variable of an image that is still missing.
     if !planner.missing.is_empty() {
-        return Ok(Planned::NeedsImages(planner.missing));
+        return Ok(PlanOutcome::NeedsImages(planner.missing));
     }
     let target = &mut planner.stages[planned?];
     target.config.labels.extend(options.labels.clone());
-    Ok(Planned::Ready(Plan {
+    Ok(PlanOutcome::Ready(Plan {
         stages: planner.stages,
         warnings: planner.warnings,
     }))

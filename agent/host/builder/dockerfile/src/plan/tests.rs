@@ -20,8 +20,8 @@ fn try_plan(text: &str, options: &Options) -> Result<Plan, Error> {
     let mut images = BTreeMap::new();
     loop {
         let missing = match plan(&file, options, &images)? {
-            Planned::Ready(plan) => return Ok(plan),
-            Planned::NeedsImages(missing) => missing,
+            PlanOutcome::Ready(plan) => return Ok(plan),
+            PlanOutcome::NeedsImages(missing) => missing,
         };
         for name in missing.into_keys() {
             let mut config = json!({"Cmd": ["sh"], "Env": ["PATH=/bin"]});

@@ -256,8 +256,8 @@ mod tests {
 
     #[test]
     fn the_kernel_gets_the_changed_limits() {
-        type Told = (Option<i64>, Option<i64>, Option<i64>, Option<i64>);
-        let check = |change: fn(&mut Resources), expected: Told| {
+        type KernelLimits = (Option<i64>, Option<i64>, Option<i64>, Option<i64>);
+        let check = |change: fn(&mut Resources), expected: KernelLimits| {
             let mut spec = RunSpec::new("i");
             spec.container.resources.memory = Some("1g".parse().unwrap());
             spec.container.resources.cpus = Some("1".parse().unwrap());

@@ -14,7 +14,7 @@ use crate::{Caller, Error, Place, binds, compose_files};
 
 /// A path of the client that a command line names, and what the command does with it.
 #[derive(Debug)]
-pub enum Named {
+pub enum FileArgument {
     /// A small file, which is sent with the command.
     SmallFile(PathBuf),
     /// A large file, which the server may ask for.
@@ -96,11 +96,11 @@ pub enum ProjectUse {
     Deploy,
 }
 
-impl Named {
+impl FileArgument {
     /// Returns the seccomp filters among the values of `--security-opt`.
-    pub fn seccomp_filters(options: &[String]) -> impl Iterator<Item = Named> {
+    pub fn seccomp_filters(options: &[String]) -> impl Iterator<Item = FileArgument> {
         options.iter().filter_map(|option| match option.parse() {
-            Ok(SecurityOption::SeccompFile(path)) => Some(Named::SmallFile(path)),
+            Ok(SecurityOption::SeccompFile(path)) => Some(FileArgument::SmallFile(path)),
             _ => None,
         })
     }
@@ -108,13 +108,15 @@ impl Named {
     /// Records the small files, and offers the trees and the destinations.
     pub(crate) fn offer(self, caller: &Caller) -> Result<(), Error> {
         match self {
-            Named::SmallFile(path) => caller.attach(&path),
-            Named::Archive(path) => caller.offer(&path, Source::default()),
-            Named::NewOutput(path) if path.symlink_metadata().is_ok() => {
+            FileArgument::SmallFile(path) => caller.attach(&path),
+            FileArgument::Archive(path) => caller.offer(&path, Source::default()),
+            FileArgument::NewOutput(path) if path.symlink_metadata().is_ok() => {
                 return Err(format!("{} exists; name a new path", path.display()).into());
             }
-            Named::Output(path) | Named::NewOutput(path) => caller.expect(&path, Destination::File),
-            Named::Copy {
+            FileArgument::Output(path) | FileArgument::NewOutput(path) => {
+                caller.expect(&path, Destination::File)
+            }
+            FileArgument::Copy {
                 source,
                 target,
                 follow_link,
@@ -139,12 +141,12 @@ impl Named {
                 }
                 _ => {}
             },
-            Named::Agent(text) => {
+            FileArgument::Agent(text) => {
                 let (id, socket) = build_inputs::agent(&text);
                 caller.offer_agent(&id, socket.as_deref());
             }
-            Named::Build(files) => files.offer(caller)?,
-            Named::Project(files) => files.offer(caller)?,
+            FileArgument::Build(files) => files.offer(caller)?,
+            FileArgument::Project(files) => files.offer(caller)?,
         }
         Ok(())
     }
@@ -257,7 +259,7 @@ fn attach_files(project: &Project, caller: &Caller) -> Result<(), Error> {
         caller.files().is_directory(Path::new(path));
     }
     for service in &project.services {
-        for filter in Named::seccomp_filters(&service.spec.task.container.security_opt) {
+        for filter in FileArgument::seccomp_filters(&service.spec.task.container.security_opt) {
             filter.offer(caller)?;
         }
     }

@@ -33,34 +33,34 @@ impl Reputation {
 
 /// The last visitors whose requests have failed, the oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Witnesses(Vec<Witness>);
+pub(super) struct FailedVisitors(Vec<FailedVisitor>);
 
 #[derive(Debug)]
-struct Witness {
+struct FailedVisitor {
     visitor: Client,
     weight: u32,
     at: u64,
 }
 
-impl Witnesses {
+impl FailedVisitors {
     /// Notes a failure at a time of [`crate::clock`], and returns whether it counts.
-    pub(super) fn confirm(&mut self, visitor: Client, standing: Reputation, now: u64) -> bool {
-        let weight = standing.weight();
+    pub(super) fn confirm(&mut self, visitor: Client, reputation: Reputation, now: u64) -> bool {
+        let weight = reputation.weight();
         if weight == 0 {
             return false;
         }
 
         self.0
-            .retain(|witness| witness.visitor != visitor && now < witness.at + WINDOW_MS);
+            .retain(|failed| failed.visitor != visitor && now < failed.at + WINDOW_MS);
         if self.0.len() >= ENOUGH as usize {
             self.0.remove(0);
         }
-        self.0.push(Witness {
+        self.0.push(FailedVisitor {
             visitor,
             weight,
             at: now,
         });
-        self.0.iter().map(|witness| witness.weight).sum::<u32>() >= ENOUGH
+        self.0.iter().map(|failed| failed.weight).sum::<u32>() >= ENOUGH
     }
 }
 
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn one_visitor_decides_only_where_there_is_no_other() {
         // So many visitors take turns at 12 requests, with this pause; so many of them count.
-        for (standing, visitors, pause_ms, expected) in [
+        for (reputation, visitors, pause_ms, expected) in [
             (Reputation::UnknownRequest, 12, 0, 0),
             (Reputation::Newcomer, 2, 0, 0),
             (Reputation::Newcomer, 3, 0, 10),
@@ -82,12 +82,12 @@ mod tests {
             (Reputation::Regular, 2, 0, 11),
             (Reputation::OnlyUser, 1, WINDOW_MS, 12),
         ] {
-            let mut witnesses = Witnesses::default();
+            let mut failed_visitors = FailedVisitors::default();
             let counted = (0..12).filter(|turn| {
                 let visitor = IpAddr::from([192, 0, 2, turn % visitors]);
-                witnesses.confirm(visitor.into(), standing, u64::from(*turn) * pause_ms)
+                failed_visitors.confirm(visitor.into(), reputation, u64::from(*turn) * pause_ms)
             });
-            assert_eq!(counted.count(), expected, "{standing:?} {visitors}");
+            assert_eq!(counted.count(), expected, "{reputation:?} {visitors}");
         }
     }
 }

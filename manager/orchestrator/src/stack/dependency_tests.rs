@@ -1,4 +1,4 @@
-//! The rules of "Gates" in `docs/guides/services.md` that a plan decides, by number.
+//! The rules of "Gates" in `docs/guides/services.md` that a plan decides.
 
 use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};
 use model::{
@@ -8,7 +8,7 @@ use model::{
 
 use super::tests::{carry_on_until_gone, known, plan, service, stack, up};
 use super::{StackError, reconcile, remove, waves};
-use crate::gate::scene::{Scene, job, replicas};
+use crate::gate::test_cluster::{TestCluster, job, replicas};
 
 fn needs(mut spec: ServiceSpec, names: &[(&str, DependencyCondition)]) -> ServiceSpec {
     for (name, condition) in names {
@@ -34,15 +34,15 @@ fn probed(mut spec: ServiceSpec, test: &str) -> ServiceSpec {
 }
 
 fn refusal(spec: &StackSpec) -> String {
-    let mut scene = Scene::new();
-    plan(&mut scene, spec)
+    let mut cluster = TestCluster::new();
+    plan(&mut cluster, spec)
         .expect_err("it cannot be meant")
         .to_string()
 }
 
 fn warnings(spec: &StackSpec) -> Vec<String> {
-    let mut scene = Scene::new();
-    plan(&mut scene, spec).expect("a deployment").warnings
+    let mut cluster = TestCluster::new();
+    plan(&mut cluster, spec).expect("a deployment").warnings
 }
 
 #[test]
@@ -137,23 +137,23 @@ fn cycles_self_edges_and_unknown_services_are_refused_by_path() {
     );
 
     // Objects of another stack, or of none, are known too.
-    let mut scene = Scene::new();
-    scene.service("db", |_| {});
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |_| {});
     let mut web = service("web");
     web.depends_on.push(Dependency {
         service: "blog_db".into(),
         ..Dependency::default()
     });
-    up(&mut scene, &stack(vec![web]));
+    up(&mut cluster, &stack(vec![web]));
 
     // What goes with this deployment is not.
-    let mut scene = Scene::new();
-    up(&mut scene, &of(&[("a", &[]), ("b", &[])]));
+    let mut cluster = TestCluster::new();
+    up(&mut cluster, &of(&[("a", &[]), ("b", &[])]));
     let mut spec = of(&[("a", &["b"])]);
     spec.services.truncate(1);
-    assert!(plan(&mut scene, &spec).is_ok());
+    assert!(plan(&mut cluster, &spec).is_ok());
     spec.prune = true;
-    let error = plan(&mut scene, &spec).expect_err("it goes");
+    let error = plan(&mut cluster, &spec).expect_err("it goes");
     assert!(matches!(error, StackError::UnknownDependency { .. }));
 }
 
@@ -212,12 +212,12 @@ fn the_plan_finds_updates_without_room_for_two_tasks() {
         web
     };
     let check = |web: ServiceSpec, expected: Option<&str>| {
-        let mut scene = Scene::new();
+        let mut cluster = TestCluster::new();
         let mut spec = stack(vec![web]);
         // To begin with there is nothing to take the place of.
-        up(&mut scene, &spec);
+        up(&mut cluster, &spec);
         spec.services[0].task.container.image = "web:2".into();
-        let found = plan(&mut scene, &spec);
+        let found = plan(&mut cluster, &spec);
         let Some(reason) = expected else {
             assert!(found.is_ok(), "{found:?}");
             return;
@@ -231,19 +231,19 @@ fn the_plan_finds_updates_without_room_for_two_tasks() {
         );
         // With a dip it goes, and a second time nothing is left to do.
         spec.allow_dip = true;
-        let deploy = plan(&mut scene, &spec).expect("a deployment");
+        let deploy = plan(&mut cluster, &spec).expect("a deployment");
         let expected =
             format!("service `shop_web` is updated stop-first, not start-first: {reason}");
         assert!(deploy.warnings.contains(&expected), "{:?}", deploy.warnings);
-        scene.apply(deploy.changes);
-        let web = scene
+        cluster.apply(deploy.changes);
+        let web = cluster
             .state
             .services()
             .named("shop_web")
             .expect("the service");
         let update = web.spec.update.as_ref().expect("an update config");
         assert_eq!(update.order(), UpdateOrder::StopFirst);
-        assert_eq!(up(&mut scene, &spec), [""; 0]);
+        assert_eq!(up(&mut cluster, &spec), [""; 0]);
     };
     let full = "only one task per node is allowed, and there is no room for another one (3 suitable nodes, 3 replicas)";
     check(limited(of(3)), Some(full));
@@ -269,17 +269,17 @@ fn the_plan_finds_updates_without_room_for_two_tasks() {
 
 #[test]
 fn a_stack_goes_against_the_order_in_which_it_came() {
-    let mut scene = Scene::new();
+    let mut cluster = TestCluster::new();
     up(
-        &mut scene,
+        &mut cluster,
         &stack(vec![
             service("db"),
             needs(service("web"), &[("db", Healthy)]),
             needs(service("proxy"), &[("web", Started)]),
         ]),
     );
-    let id = |scene: &Scene, name: &str| {
-        let services = scene.state.services();
+    let id = |cluster: &TestCluster, name: &str| {
+        let services = cluster.state.services();
         services
             .named(&format!("shop_{name}"))
             .expect("a service")
@@ -287,22 +287,22 @@ fn a_stack_goes_against_the_order_in_which_it_came() {
             .clone()
     };
     for name in ["db", "web", "proxy"] {
-        let id = id(&scene, name);
-        scene.task(&id, 1, |_| {});
+        let id = id(&cluster, name);
+        cluster.task(&id, 1, |_| {});
     }
-    let stack = known(&scene);
-    let changes = remove(&scene.state, &stack);
-    scene.apply(changes);
-    let going = |scene: &Scene| -> Vec<String> {
-        let services = scene.state.services_of(&stack.id);
+    let stack = known(&cluster);
+    let changes = remove(&cluster.state, &stack);
+    cluster.apply(changes);
+    let going = |cluster: &TestCluster| -> Vec<String> {
+        let services = cluster.state.services_of(&stack.id);
         let going = services.filter(|service| service.removing);
         let mut names: Vec<String> = going.map(|service| service.spec.name.clone()).collect();
         names.sort();
         names
     };
-    let step = |scene: &mut Scene| {
-        let plan = reconcile(&scene.state, &stack.id, scene.now);
-        scene.apply(plan.changes);
+    let step = |cluster: &mut TestCluster| {
+        let plan = reconcile(&cluster.state, &stack.id, cluster.now);
+        cluster.apply(plan.changes);
     };
     for (ended, expected) in [
         (None, &["shop_proxy"][..]),
@@ -310,14 +310,14 @@ fn a_stack_goes_against_the_order_in_which_it_came() {
         (Some("web"), &["shop_db", "shop_proxy", "shop_web"]),
     ] {
         if let Some(ended) = ended {
-            let id = id(&scene, ended);
-            scene.tasks(&id, |task| task.status.set_state(TaskState::Shutdown));
+            let id = id(&cluster, ended);
+            cluster.tasks(&id, |task| task.status.set_state(TaskState::Shutdown));
         }
-        step(&mut scene);
-        assert_eq!(going(&scene), expected);
+        step(&mut cluster);
+        assert_eq!(going(&cluster), expected);
         // Nothing more happens before those have ended.
-        assert!(reconcile(&scene.state, &stack.id, scene.now).is_empty());
+        assert!(reconcile(&cluster.state, &stack.id, cluster.now).is_empty());
     }
-    carry_on_until_gone(&mut scene, &stack.id);
-    assert_eq!(scene.state.services().len(), 0);
+    carry_on_until_gone(&mut cluster, &stack.id);
+    assert_eq!(cluster.state.services().len(), 0);
 }

@@ -12,29 +12,29 @@ use crate::{Acks, Ids, Plan, service};
 
 pub(crate) const START: Timestamp = Timestamp::from_millis(1_000_000);
 
-pub(crate) struct Scene {
+pub(crate) struct TestCluster {
     pub(crate) state: State,
     pub(crate) now: Timestamp,
     drawn: u64,
 }
 
-impl Scene {
+impl TestCluster {
     pub(crate) fn new() -> Self {
-        let mut scene = Scene {
+        let mut cluster = TestCluster {
             state: State::default(),
             now: START,
             drawn: 0,
         };
         for node in ["n1", "n2", "n3"] {
-            scene.node(node);
+            cluster.node(node);
         }
-        scene.apply(vec![Change::create(Stack {
+        cluster.apply(vec![Change::create(Stack {
             id: "s-blog".into(),
             name: "blog".into(),
             deployment: 0,
             ..Stack::default()
         })]);
-        scene
+        cluster
     }
 
     /// Commits changes.
@@ -222,13 +222,13 @@ impl Scene {
 }
 
 /// `web`, which waits for `db` to be healthy; `db` has two replicas.
-pub(crate) fn web_on_db() -> Scene {
-    let mut scene = Scene::new();
-    scene.service("db", |db| db.spec.mode = replicas(2));
-    scene.service("web", |web| {
+pub(crate) fn web_on_db() -> TestCluster {
+    let mut cluster = TestCluster::new();
+    cluster.service("db", |db| db.spec.mode = replicas(2));
+    cluster.service("web", |web| {
         web.spec.depends_on = vec![on("db", DependencyCondition::Healthy)]
     });
-    scene
+    cluster
 }
 
 pub(crate) fn replicas(replicas: u64) -> Option<ServiceMode> {
