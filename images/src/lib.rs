@@ -30,6 +30,7 @@
 //! | How does a writable layer become a layer of an image? | `local.rs`, `layer/upper.rs` |
 //! | How does a broken upload continue? | `registry/upload.rs` |
 //! | Which images does `load` find in an archive? | `archive/contents.rs` |
+//! | When is a layer sent as a patch, and against which one? | `patches.rs` |
 //! | What keeps a layer on the disk? | `gc.rs`, `disk_usage.rs` |
 //! | When is a registry's token renewed? | `registry/session.rs`, `registry/token.rs` |
 
@@ -47,6 +48,7 @@ mod manifest_list;
 mod media_type;
 mod options;
 mod origin;
+mod patches;
 mod platform;
 mod progress;
 mod pull;
@@ -73,6 +75,7 @@ pub use manifest::Blob;
 pub use manifest_list::{ListEntry, ListPlatform, ManifestList, RemoteManifest, remote_manifest};
 pub use options::{Peers, Policy, PullOptions};
 pub use origin::{OfferedImage, OfferedLayer, Origin};
+pub use patches::{LayerPatch, choose_base};
 pub use platform::{Platform, PlatformError};
 pub use progress::{LayerState, NoProgress, Progress, PullEvent, PushEvent, UploadState};
 pub use pull::{RemoteDescriptor, RemoteImage, credentials, describe, look_up, pull};

@@ -12,10 +12,13 @@ use crate::manifest::{self, Document, IndexEntry, MAX_NESTING, Manifest};
 use crate::platform::Platform;
 use crate::reference::Reference;
 use crate::registry::CONFIG_LIMIT;
-use crate::store::{Store, StoreError, chain_ids};
+use crate::store::{StoreError, chain_ids};
 
 /// How many manifests and indexes are read at most. Nested indexes could multiply them.
 const MAX_DOCUMENTS: usize = 10_000;
+
+/// Says whether an archive may lack the layer with this chain ID.
+pub(super) type MayLack<'a> = &'a dyn Fn(&Digest) -> bool;
 
 /// An image whose documents are in the archive.
 #[derive(Debug)]
@@ -31,7 +34,7 @@ pub(super) struct ArchivedImage<'a> {
 
 #[derive(Debug)]
 pub(super) struct ArchivedLayer<'a> {
-    /// An archive may lack a layer that the store has.
+    /// An archive may lack a layer that the store has, or that it has as a patch.
     pub(super) file: Option<&'a SpooledFile>,
     /// The digest of the expanded file, according to the configuration.
     pub(super) diff_id: Digest,
@@ -42,12 +45,12 @@ pub(super) struct ArchivedLayer<'a> {
 /// platforms gets this host's.
 pub(super) fn images<'a>(
     archive: &'a SpooledArchive,
-    store: &'a Store,
+    may_lack: MayLack<'a>,
     platform: Option<&Platform>,
 ) -> Result<Vec<ArchivedImage<'a>>> {
     let mut reader = Reader {
         archive,
-        store,
+        may_lack,
         documents: 0,
     };
     let mut groups = match archive.file(OCI_INDEX_FILE) {
@@ -103,7 +106,7 @@ fn choose<'a>(
 
 struct Reader<'a> {
     archive: &'a SpooledArchive,
-    store: &'a Store,
+    may_lack: MayLack<'a>,
     /// How many manifests and indexes were read.
     documents: usize,
 }
@@ -156,7 +159,7 @@ impl<'a> Reader<'a> {
                 let layers = manifest.layers.iter().map(|layer| self.blob(&layer.digest));
                 let layers = layers.collect();
                 let mut image = image(
-                    self.store,
+                    self.may_lack,
                     names.to_vec(),
                     self.blob(&manifest.config.digest)?,
                     layers,
@@ -192,7 +195,7 @@ impl<'a> Reader<'a> {
             let names = listed.repo_tags.iter().flatten().map(|name| name.parse());
             let layers = listed.layers.iter().flatten().map(|name| self.file(name));
             groups.push(vec![image(
-                self.store,
+                self.may_lack,
                 names.collect::<Result<_, _>>()?,
                 self.file(&listed.config)?,
                 layers.collect(),
@@ -225,7 +228,7 @@ impl<'a> Reader<'a> {
 
 /// Checks the configuration of an image against its layers.
 fn image<'a>(
-    store: &Store,
+    may_lack: MayLack<'_>,
     names: Vec<Reference>,
     config: &'a SpooledFile,
     layers: Vec<Result<&'a SpooledFile>>,
@@ -250,7 +253,7 @@ fn image<'a>(
         .zip(ids)
         .map(|(file, (chain_id, diff_id))| {
             let file = match file {
-                Err(_) if store.has_layer(&chain_id) => None,
+                Err(_) if may_lack(&chain_id) => None,
                 file => Some(file?),
             };
             Ok(ArchivedLayer {

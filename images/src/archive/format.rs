@@ -32,6 +32,12 @@ pub(super) fn blob_file(digest: &Digest) -> String {
     format!("blobs/sha256/{}", digest.hex())
 }
 
+/// The name of the patch from one layer to another, by their chain IDs. Only archives that are
+/// sent to a cluster have these.
+pub(super) fn patch_file(base: &Digest, layer: &Digest) -> String {
+    format!("patches/{}/{}", base.hex(), layer.hex())
+}
+
 /// The name of an entry of `index.json`, if it has one that is more than a tag.
 pub(super) fn name_in(annotations: &BTreeMap<String, String>) -> Option<Reference> {
     let of_containerd = annotations.get(CONTAINERD_NAME);

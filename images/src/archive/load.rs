@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use super::contents::{self, ArchivedImage, ArchivedLayer, invalid};
+use super::format::patch_file;
 use crate::digest::Digest;
 use crate::error::{Error, Result};
 use crate::layer::{self, Compression, GzipWriter, Limits, SpooledArchive, SpooledFile, Unpacked};
@@ -32,6 +33,8 @@ pub struct LoadOptions {
     pub limits: Limits,
     /// Ignore the names in the archive, so that it can't replace any image of the store.
     pub without_names: bool,
+    /// The chain IDs of the layers of the store to which patches in the archive may refer.
+    pub patch_bases: Vec<Digest>,
 }
 
 /// An image that was loaded, by one of its names.
@@ -66,8 +69,11 @@ pub fn load(
             store,
             lease: store.lease("load of images")?,
             limits: &options.limits,
+            archive: &archive,
+            patch_bases: &options.patch_bases,
         };
-        let mut images = contents::images(&archive, store, options.platform.as_ref())?;
+        let may_lack = |layer: &Digest| store.has_layer(layer) || loader.patch_for(layer).is_some();
+        let mut images = contents::images(&archive, &may_lack, options.platform.as_ref())?;
         if options.without_names {
             for image in &mut images {
                 image.names.clear();
@@ -95,6 +101,8 @@ struct Loader<'a> {
     store: &'a Store,
     lease: Lease,
     limits: &'a Limits,
+    archive: &'a SpooledArchive,
+    patch_bases: &'a [Digest],
 }
 
 /// A layer that is ready to be committed.
@@ -219,11 +227,9 @@ impl Loader<'_> {
         {
             return Ok(PreparedLayer { blob, new: None });
         }
-        let Some(source) = layer.file else {
-            return Err(invalid(format!(
-                "it lacks layer {}, and so does this host",
-                layer.diff_id
-            )));
+        let source = &match layer.file {
+            Some(file) => file.clone(),
+            None => self.apply_patch(layer)?,
         };
         let staging = self.store.staging()?;
         let (unpacked, file) = thread::scope(|scope| {
@@ -245,6 +251,42 @@ impl Loader<'_> {
         Ok(PreparedLayer {
             blob: descriptor(&file, media_type),
             new: Some((file, staging, unpacked)),
+        })
+    }
+
+    /// Returns the chain ID of the base, and the file, of the archive's patch for a layer.
+    fn patch_for(&self, layer: &Digest) -> Option<(&Digest, &SpooledFile)> {
+        let mut bases = self.patch_bases.iter();
+        bases.find_map(|base| Some((base, self.archive.file(&patch_file(base, layer))?)))
+    }
+
+    /// Writes the plain archive of a layer beside its patch. Unpacking it checks its digest.
+    fn apply_patch(&self, layer: &ArchivedLayer<'_>) -> Result<SpooledFile> {
+        let missing = || {
+            invalid(format!(
+                "it lacks layer {}, and so does this host",
+                layer.diff_id
+            ))
+        };
+        let (base, patch) = self.patch_for(&layer.chain_id).ok_or_else(missing)?;
+        let base = self.store.blob_of_layer(base, None)?.ok_or_else(missing)?;
+
+        let path = patch.path.with_extension(unique_name());
+        let write = || {
+            let mut file = File::create_new(&path)?;
+            let patch = File::open(&patch.path)?;
+            self.store
+                .apply_patch(&base.digest, &patch, self.limits.expanded, &mut file)?;
+            Ok(file.metadata()?.len())
+        };
+        let written: io::Result<u64> = write();
+        let size = written.map_err(StoreError::io("apply a patch to", &path))?;
+
+        Ok(SpooledFile {
+            path,
+            digest: layer.diff_id.clone(),
+            size,
+            compression: Compression::None,
         })
     }
 

@@ -9,12 +9,14 @@ use tar::{Builder, EntryType, Header};
 
 use super::format::{
     CONTAINERD_NAME, DOCKER_INDEX_FILE, DockerImage, OCI_INDEX_FILE, OCI_NAME, blob_file,
+    patch_file,
 };
 use crate::artifact::Artifact;
 use crate::digest::Digest;
 use crate::error::Result;
 use crate::manifest::{Blob, oci_index};
 use crate::media_type::OCI_MANIFEST;
+use crate::patches::LayerPatch;
 use crate::reference::Reference;
 use crate::store::{Image, ImageContent, Store, StoreError};
 
@@ -30,11 +32,11 @@ const BUFFER: usize = 256 << 10;
 /// An image was removed meanwhile or is damaged: then nothing was written. I/O errors, also of
 /// `output`.
 pub fn save(store: &Store, images: &[Image], output: impl Write) -> Result<()> {
-    save_without(store, images, &[], output)
+    save_without(store, images, &[], &[], output)
 }
 
-/// Saves images like [`save`], but leaves out the layers with these chain IDs, for a store that has
-/// them.
+/// Saves images like [`save`], for a store that has some of their layers. It leaves out those whose
+/// chain IDs are `known`, and writes `patches` in place of others.
 ///
 /// # Errors
 /// As [`save`].
@@ -42,10 +44,17 @@ pub fn save_without(
     store: &Store,
     images: &[Image],
     known: &[Digest],
+    patches: &[LayerPatch],
     output: impl Write,
 ) -> Result<()> {
     let lease = store.lease("save of images")?;
-    let mut listing = Listing::default();
+    let patched = patches.iter().map(|patch| &patch.layer);
+    let omitted: Vec<Digest> = known.iter().chain(patched).cloned().collect();
+
+    let mut listing = Listing {
+        patches,
+        ..Listing::default()
+    };
     for image in images {
         let content = store.content(image, &lease)?;
         // Readers of OCI archives ignore Docker's manifests.
@@ -53,7 +62,7 @@ pub fn save_without(
             OCI_MANIFEST => content,
             _ => content.with_oci_manifest(),
         };
-        listing.add(image, content, known);
+        listing.add(image, content, &omitted);
     }
     listing.save(store, output)
 }
@@ -95,7 +104,7 @@ fn entry(root: &Blob, name: Option<&Reference>) -> Descriptor {
 
 /// What goes into an archive.
 #[derive(Default)]
-struct Listing {
+struct Listing<'a> {
     /// The entries of `index.json`: one for each name.
     oci: Vec<Descriptor>,
     /// The entries of `manifest.json`: one for each image.
@@ -103,9 +112,10 @@ struct Listing {
     manifests: BTreeMap<Digest, Vec<u8>>,
     /// The digests of the configurations and layers.
     blobs: BTreeSet<Digest>,
+    patches: &'a [LayerPatch],
 }
 
-impl Listing {
+impl Listing<'_> {
     fn add(&mut self, image: &Image, content: ImageContent, omitted: &[Digest]) {
         // A name with a digest is true only of the registry that it was pulled from.
         let name = image
@@ -190,6 +200,10 @@ impl Listing {
                 file.metadata()?.len(),
                 file,
             )?;
+        }
+        for patch in self.patches {
+            let name = patch_file(&patch.base, &patch.layer);
+            append_file(&mut archive, &name, patch.size, &patch.file)?;
         }
         archive.into_inner()?.flush()
     }

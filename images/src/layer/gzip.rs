@@ -5,7 +5,8 @@
 //! depend on the number of threads.
 
 use std::collections::VecDeque;
-use std::io::{self, Write};
+use std::fs::File;
+use std::io::{self, Read, Seek, Write};
 use std::thread::{self, JoinHandle};
 
 use flate2::{Compress, Compression, Crc, FlushCompress};
@@ -119,6 +120,20 @@ impl<W: Write> Write for GzipWriter<W> {
     }
 }
 
+/// Whether a file of several blocks begins with exactly the bytes that [`GzipWriter`] makes of its
+/// content. Other compressors write the same header, so the first block is compared too.
+pub(crate) fn is_our_gzip(mut file: &File) -> io::Result<bool> {
+    let mut block = Vec::with_capacity(BLOCK);
+    let content = super::stream::decompress(file)?;
+    content.take(BLOCK as u64).read_to_end(&mut block)?;
+    let expected = [&HEADER[..], &deflate(&block, FlushCompress::Sync)?].concat();
+
+    let mut actual = Vec::new();
+    file.rewind()?;
+    file.take(expected.len() as u64).read_to_end(&mut actual)?;
+    Ok(actual == expected)
+}
+
 fn deflate(block: &[u8], end: FlushCompress) -> io::Result<Vec<u8>> {
     // More than deflate needs for any input, so that one call is enough.
     let mut output = Vec::with_capacity(block.len() + block.len() / 4 + 1024);
@@ -132,8 +147,6 @@ fn deflate(block: &[u8], end: FlushCompress) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read;
-
     use super::*;
 
     #[test]

@@ -164,19 +164,12 @@ impl Stream<'_> {
 
 /// Runs in the decompressing thread: sends full buffers, and returns the SHA-256 of all bytes.
 fn decode(
-    reader: impl Read,
+    reader: impl Read + Send,
     limit: u64,
     outgoing: &SyncSender<Message>,
     spare: &Receiver<Vec<u8>>,
 ) -> io::Result<[u8; 32]> {
-    let mut reader = BufReader::with_capacity(COMPRESSED_BUFFER, reader);
-    let (magic, length) = peek(&mut reader)?;
-    let reader = Read::chain(io::Cursor::new(magic).take(length as u64), reader);
-    let mut source: Box<dyn Read + '_> = match detect(&magic[..length]) {
-        Compression::None => Box::new(reader),
-        Compression::Gzip => Box::new(MultiGzDecoder::new(reader)),
-        Compression::Zstd => Box::new(zstd::stream::read::Decoder::with_buffer(reader)?),
-    };
+    let mut source = decompress(reader)?;
     let mut hasher = Sha256::new();
     let mut total = 0;
     loop {
@@ -200,6 +193,21 @@ fn decode(
             return Err(io::ErrorKind::BrokenPipe.into());
         }
     }
+}
+
+/// Returns the uncompressed bytes of a layer.
+pub(crate) fn decompress<'a>(
+    reader: impl Read + Send + 'a,
+) -> io::Result<Box<dyn Read + Send + 'a>> {
+    let mut reader = BufReader::with_capacity(COMPRESSED_BUFFER, reader);
+    let (magic, length) = peek(&mut reader)?;
+    let reader = Read::chain(io::Cursor::new(magic).take(length as u64), reader);
+
+    Ok(match detect(&magic[..length]) {
+        Compression::None => Box::new(reader),
+        Compression::Gzip => Box::new(MultiGzDecoder::new(reader)),
+        Compression::Zstd => Box::new(zstd::stream::read::Decoder::with_buffer(reader)?),
+    })
 }
 
 /// Fills the buffer as far as possible, because hashing large pieces is faster.

@@ -24,3 +24,12 @@ pub fn tagged(image: &str) -> String {
         format!("{image}:latest")
     }
 }
+
+/// Returns the name of an image without its tag and its digest.
+pub fn repository(image: &str) -> &str {
+    let name = image.split_once('@').map_or(image, |(name, _)| name);
+    match name.rsplit_once(':') {
+        Some((repository, tag)) if !tag.contains('/') => repository,
+        _ => name,
+    }
+}

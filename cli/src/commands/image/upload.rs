@@ -3,8 +3,9 @@
 use std::thread;
 
 use api::v1::{Layers, UploadRequest};
+use client::Client;
 use console::warn;
-use engine::{Engine, Image, Reference};
+use engine::{Digest, Engine, Image, LayerPatch, Reference};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -21,12 +22,11 @@ pub(crate) fn push(
 ) -> Result<(), Failure> {
     let image = engine.images().get(&reference.canonical())?;
     let name = reference.in_cluster();
-    let count = image.layers.len();
     let id = format!("{name}@{}", image.id);
-    let uploaded = upload(engine, image, &name, invocation)?;
-    if uploaded > 0 && !quiet {
-        print(&format!("Uploaded {uploaded} of {count} layers\n"))?;
+    if let Some(summary) = upload(engine, &image, &name, invocation)?.filter(|_| !quiet) {
+        print(&summary)?;
     }
+
     let stored = wait_for_managers(&invocation.client()?, &id)?;
     for problem in &stored.problems {
         warn(&format!("a manager will get the image later: {problem}"));
@@ -38,25 +38,74 @@ pub(crate) fn push(
     })
 }
 
-/// Sends an image to the manager that we talk to. Returns how many layers it lacked: none if it
-/// runs on this host.
+/// Sends an image to the manager that we talk to. Returns a line about the layers that it lacked;
+/// `None` if it had all, as it does if it runs on this host.
 fn upload(
     engine: &Engine,
-    image: Image,
+    image: &Image,
     name: &Reference,
     invocation: &Invocation,
-) -> Result<usize, Failure> {
+) -> Result<Option<String>, Failure> {
     let client = invocation.client()?;
-    let chain_ids: Vec<String> = image.layers.iter().map(ToString::to_string).collect();
-    let count = chain_ids.len();
-    let known = client.find_layers(Layers { chain_ids })?;
+    let reply = client.find_layers(Layers {
+        chain_ids: image.layers.iter().map(ToString::to_string).collect(),
+        name: name.to_string(),
+        bases: Vec::new(),
+    })?;
+    let known = digests(&reply.chain_ids)?;
+    let count = image.layers.len();
+    let missing = count.saturating_sub(known.len());
+    let summary = format!("Uploaded {missing} of {count} layers");
+
+    let store = engine.images().store()?;
+    let patches = store.patches_for(image, &known, &digests(&reply.bases)?);
+    let patched = match patches {
+        Ok(patches) if patches.is_empty() => {
+            send(engine, image, name, &known, &[], client)?;
+            return Ok((missing > 0).then(|| format!("{summary}\n")));
+        }
+        Ok(patches) => send(engine, image, name, &known, &patches, client).map(|()| patches),
+        Err(error) => Err(Failure::of(&error)),
+    };
+
+    match patched {
+        Ok(patches) => {
+            let size = spec::units::decimal(patches.iter().map(|patch| patch.size).sum());
+            Ok(Some(format!(
+                "{summary}, {} of them patched with {size}\n",
+                patches.len()
+            )))
+        }
+        Err(failure) => {
+            warn(&format!(
+                "whole layers are sent, because a patch has failed: {failure}"
+            ));
+            send(engine, image, name, &known, &[], invocation.client()?)?;
+            Ok(Some(format!("{summary}\n")))
+        }
+    }
+}
+
+fn digests(chain_ids: &[String]) -> Result<Vec<Digest>, Failure> {
+    let parsed: Result<_, _> = chain_ids.iter().map(|id| id.parse::<Digest>()).collect();
+    parsed.map_err(|error| Failure::of(&error))
+}
+
+fn send(
+    engine: &Engine,
+    image: &Image,
+    name: &Reference,
+    known: &[Digest],
+    patches: &[LayerPatch],
+    client: Client,
+) -> Result<(), Failure> {
     let first = UploadRequest {
         name: name.to_string(),
         ..UploadRequest::default()
     };
     let (writer, written) = api::chunks::writer();
     let (reply, saved) = thread::scope(|scope| {
-        let saving = scope.spawn(|| engine.images().send(image, &known.chain_ids, writer));
+        let saving = scope.spawn(|| engine.images().send(image.clone(), known, patches, writer));
         let archive = ReceiverStream::new(written).map(|data| UploadRequest {
             name: String::new(),
             data,
@@ -76,7 +125,7 @@ fn upload(
         return Err(error.into());
     }
     reply?;
-    Ok(count.saturating_sub(known.chain_ids.len()))
+    Ok(())
 }
 
 fn is_broken_pipe(error: &engine::Error) -> bool {

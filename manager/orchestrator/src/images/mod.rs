@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::image::CLUSTER_PREFIX;
+use model::pinning::repository;
 use model::{ClusterImage, Node, NodeState, Service};
 use spec::Timestamp;
 use store::{Change, View};
@@ -330,6 +331,36 @@ pub fn may_download(view: &View, node: &Node, reference: &str) -> bool {
     } else {
         task_images(view, node).any(|named| named == reference)
     }
+}
+
+/// Returns an earlier version of an image that two nodes may both read, and probably have. A layer
+/// can then travel between them as a patch.
+pub fn patch_base(view: &View, reference: &str, sender: &Node, receiver: &Node) -> Option<String> {
+    let may_both_read =
+        |name: &str| may_download(view, sender, name) && may_download(view, receiver, name);
+
+    if let Some(image) = find(view, reference) {
+        let versions = view.images().iter().filter(|other| {
+            other.id != image.id
+                && other.repository() == image.repository()
+                && other.is_on(&sender.id)
+                && other.is_on(&receiver.id)
+                && may_both_read(&other.id)
+        });
+        let best =
+            versions.max_by_key(|other| (other.name() == image.name(), other.meta.created_at));
+        return best.map(|base| base.id.clone());
+    }
+
+    let revisions = view
+        .tasks_on(&receiver.id)
+        .filter_map(|task| view.revision(&task.service_id, task.revision));
+    let versions = revisions.filter(|revision| {
+        let other = &revision.task.container.image;
+        other != reference && repository(other) == repository(reference) && may_both_read(other)
+    });
+    let newest = versions.max_by_key(|revision| revision.meta.created_at);
+    newest.map(|revision| revision.task.container.image.clone())
 }
 
 fn may_have(view: &View, node: &Node, image: &ClusterImage) -> bool {

@@ -179,11 +179,14 @@ impl Service for Images {
         };
         let view = self.0.replica().view();
         check_access(&view, &node, &blob.image)?;
+        let image = blob.image.clone();
         let download = self.0.images().begin(&view, &node, blob);
         let (sources, stream) = mpsc::channel(1);
         let manager = self.0.clone();
         tokio::spawn(async move {
-            let guiding = send_sources(&manager, &download, first.size, reports, &sources);
+            let describe = |source| describe(&manager.replica().view(), source, &image, &node);
+            let guiding =
+                send_sources(&manager, &download, first.size, describe, reports, &sources);
             let succeeded = tokio::select! {
                 biased;
                 succeeded = guiding => succeeded,
@@ -200,9 +203,24 @@ impl Service for Images {
         request: Request<CheckDownloadRequest>,
     ) -> Answer<CheckDownloadReply> {
         let sender = caller(&request)?.node_id()?.to_owned();
-        let CheckDownloadRequest { blob, node_id } = request.into_inner();
+        let CheckDownloadRequest {
+            blob,
+            node_id,
+            base_image,
+        } = request.into_inner();
+
+        let view = self.0.replica().view();
+        let may_have_base = |id: &str| {
+            let node = view.nodes().get(id);
+            base_image.is_empty()
+                || node.is_some_and(|node| images::may_download(&view, node, &base_image))
+        };
+
         let tracker = self.0.images();
-        if tracker.is_sending(blob.unwrap_or_default(), &sender, &node_id) {
+        if tracker.is_sending(blob.unwrap_or_default(), &sender, &node_id)
+            && may_have_base(&sender)
+            && may_have_base(&node_id)
+        {
             Ok(Response::new(CheckDownloadReply {}))
         } else {
             Err(Status::permission_denied(
@@ -223,6 +241,7 @@ async fn send_sources(
     manager: &Manager,
     download: &Download,
     size: u64,
+    describe: impl Fn(Source) -> Result<DownloadSource, Status>,
     mut reports: Streaming<DownloadRequest>,
     sources: &SourceSender,
 ) -> bool {
@@ -231,7 +250,7 @@ async fn send_sources(
             download.set_overdue(&manager.replica().view());
         }
         let source = download.source().await;
-        let message = describe(&manager.replica().view(), source);
+        let message = describe(source);
         let is_last = message.is_err();
         if sources.send(message).await.is_err() || is_last {
             return false;
@@ -244,7 +263,12 @@ async fn send_sources(
     }
 }
 
-fn describe(view: &View, source: Source) -> Result<DownloadSource, Status> {
+fn describe(
+    view: &View,
+    source: Source,
+    image: &str,
+    receiver: &Node,
+) -> Result<DownloadSource, Status> {
     let node = match source {
         Source::Registry => return Ok(DownloadSource::default()),
         Source::Node(id) => view.nodes().get(&id),
@@ -255,6 +279,7 @@ fn describe(view: &View, source: Source) -> Result<DownloadSource, Status> {
         node_id: node.id.clone(),
         address: node.status.address.clone(),
         hostname: node.description.hostname.clone(),
+        base_image: images::patch_base(view, image, node, receiver).unwrap_or_default(),
     })
 }
 

@@ -1,6 +1,7 @@
 //! Images that are pushed to a cluster: the archive that takes one to a manager, and the copies
 //! that nodes keep.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -10,11 +11,14 @@ use std::path::Path;
 
 use images::layer::{Extractor, Owner};
 use images::store::BlobStatus;
-use images::{Digest, Image, LoadOptions, Reference};
+use images::{Digest, Image, LayerPatch, LoadOptions, Reference};
 
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
 use crate::image::{Images, parse};
+
+/// How many earlier versions of an image can be the base of a patch.
+const PATCHED_VERSIONS: usize = 5;
 
 /// Whether this is the name under which a node keeps an image of its cluster:
 /// `cluster.local/web:2@ID`.
@@ -39,32 +43,56 @@ impl Images<'_> {
             .collect())
     }
 
+    /// Returns the chain IDs of the layers against which an image that is pushed with this name
+    /// may be patched, the newest first. They belong to earlier versions in its own repository,
+    /// which its sender is allowed to read.
+    pub fn patch_bases(&self, name: &Reference) -> Result<Vec<Digest>> {
+        let mut images = self.list()?;
+        images.sort_by_key(|image| Reverse(image.stored));
+        let versions = images.iter().filter_map(|image| {
+            let mut names = image.references.iter();
+            names.find(|known| is_cluster_copy(known) && known.is_in_repository_of(name))
+        });
+
+        let mut layers = Vec::new();
+        for version in versions.take(PATCHED_VERSIONS) {
+            let image = self.base.store()?.find(version)?;
+            layers.extend(image.into_iter().flat_map(|image| image.layers));
+        }
+        Ok(layers)
+    }
+
     /// Writes an archive of an image without a name, for a host that has `known` of its
-    /// [`Images::layers`].
-    pub fn send(&self, image: Image, known: &[String], output: impl Write) -> Result<()> {
+    /// [`Images::layers`], and the bases of the `patches`.
+    pub fn send(
+        &self,
+        image: Image,
+        known: &[Digest],
+        patches: &[LayerPatch],
+        output: impl Write,
+    ) -> Result<()> {
         let image = Image {
             reference: None,
             ..image
         };
-        let known: Vec<_> = known
-            .iter()
-            .filter_map(|layer| layer.parse().ok())
-            .collect();
+        let store = self.base.store()?;
         Ok(images::save_without(
-            self.base.store()?,
+            store,
             &[image],
-            &known,
+            known,
+            patches,
             output,
         )?)
     }
 
-    /// Loads what [`Images::send`] has written. Returns the image's ID and the digest of its
-    /// manifest.
-    pub fn receive(&self, input: impl Read + Send) -> Result<(Digest, Digest)> {
+    /// Loads what [`Images::send`] has written for the image `name`. Returns the image's ID and the
+    /// digest of its manifest.
+    pub fn receive(&self, name: &Reference, input: impl Read + Send) -> Result<(Digest, Digest)> {
         let mut received = None;
         // The sender may have a deploy key, which must not replace this host's images.
         let options = LoadOptions {
             without_names: true,
+            patch_bases: self.patch_bases(name)?,
             ..LoadOptions::default()
         };
         images::load(self.base.store()?, input, &options, &mut |loaded| {

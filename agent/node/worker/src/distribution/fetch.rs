@@ -8,7 +8,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use model::ClusterImage;
 use tonic::Code;
 
-use super::download::DownloadError;
+use super::receive::DownloadError;
 use super::state::Distribution;
 use crate::failure::Failure;
 
@@ -83,6 +83,10 @@ impl Distribution {
         });
         let _lease = lease.await?;
         let offer = self.offer(&image.id);
+        // A layer that both versions have is no base for a patch.
+        for (digest, _) in &blobs {
+            offer.add(digest);
+        }
         let downloads = blobs.iter();
         let downloads: Vec<_> = downloads
             .map(|(digest, size)| self.download(&offer, digest, *size))

@@ -19,6 +19,8 @@
 //! - **The origin sends a layer once.** It is the registry, or the manager that the image was
 //!   pushed to. Only the leader knows who is downloading; if it is lost, pulls go to the registry,
 //!   and downloads of the cluster's own images ask the next leader.
+//! - **On a slow link, a layer travels as a patch** (`patches`) against an earlier version of its
+//!   image. The leader names one that both nodes may have.
 //! - **An image that was pushed to the cluster is an object** in the Raft log, with its digests and
 //!   the nodes that have it. Each node reports its inventory (`SyncImages`), and is told what to
 //!   fetch or remove. That is how a push spreads, a manager catches up, and a rollout prepares its
@@ -27,7 +29,10 @@
 mod clean_up;
 mod download;
 mod fetch;
+mod patch_cache;
+mod patches;
 mod peers;
+mod receive;
 mod send;
 mod state;
 mod sync;

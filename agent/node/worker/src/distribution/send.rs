@@ -2,13 +2,14 @@
 
 use std::fs::File;
 use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use api::metadata::CallingNode;
 use api::v1::blobs_server::{Blobs, BlobsServer};
-use api::v1::{BlobChunk, CheckDownloadRequest, GetBlobRequest};
+use api::v1::{BlobChunk, BlobName, CheckDownloadRequest, GetBlobRequest};
 use bytes::Bytes;
 use engine::Digest;
 use tokio::sync::mpsc;
@@ -20,7 +21,7 @@ use tonic::{Request, Response, Status};
 use super::state::{Distribution, lock, store_failed};
 
 /// The size of a message, in bytes.
-const CHUNK_BYTES: usize = 128 << 10;
+const CHUNK_BYTES: u64 = 128 << 10;
 /// The maximum size of a request, in bytes.
 const MAX_REQUEST_BYTES: usize = 4 << 10;
 /// How much unused time a sender may catch up on. Timers are too coarse to wait before each chunk.
@@ -61,6 +62,15 @@ struct BlobSender {
     pacer: Arc<Mutex<Pacer>>,
 }
 
+impl BlobSender {
+    async fn open(&self, blob: BlobName) -> Result<(Digest, Arc<File>), Status> {
+        let digest = blob.digest.parse::<Digest>();
+        let digest = digest.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let file = self.distribution.open_blob(blob.image, digest.clone());
+        Ok((digest, Arc::new(file.await?)))
+    }
+}
+
 #[tonic::async_trait]
 impl Blobs for BlobSender {
     type GetBlobStream = ReceiverStream<Result<BlobChunk, Status>>;
@@ -72,37 +82,55 @@ impl Blobs for BlobSender {
         let Some(CallingNode(node_id)) = request.extensions().get().cloned() else {
             return Err(Status::unauthenticated("only nodes may download layers"));
         };
-        let GetBlobRequest { blob, offset } = request.into_inner();
+        let GetBlobRequest {
+            blob,
+            offset,
+            length,
+            base,
+        } = request.into_inner();
         let check = CheckDownloadRequest {
             blob: blob.clone(),
             node_id,
+            base_image: base.clone().unwrap_or_default().image,
         };
         let mut leader = self.distribution.link()?.leader;
         leader.check_download(check).await?;
-        let blob = blob.unwrap_or_default();
-        let digest = blob.digest.parse::<Digest>();
-        let digest = digest.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let file = self.distribution.open_blob(blob.image, digest).await?;
+
+        let (digest, mut file) = self.open(blob.unwrap_or_default()).await?;
+        if let Some(base) = base {
+            if base.image.is_empty() {
+                return Err(Status::invalid_argument(
+                    "the base of a patch needs an image",
+                ));
+            }
+            let (base, _) = self.open(base).await?;
+            file = self.distribution.patch(base, digest).await?;
+        }
+
+        let end = match length {
+            0 => u64::MAX,
+            length => offset.saturating_add(length),
+        };
         let (chunks, stream) = mpsc::channel(2);
-        tokio::spawn(send(Arc::new(file), offset, self.pacer.clone(), chunks));
+        tokio::spawn(send(file, offset..end, self.pacer.clone(), chunks));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 }
 
-/// Sends a file from `offset` on, until its end or until the receiver is gone.
+/// Sends a range of a file, until the end of either, or until the receiver is gone.
 async fn send(
     file: Arc<File>,
-    mut offset: u64,
+    mut range: Range<u64>,
     pacer: Arc<Mutex<Pacer>>,
     chunks: mpsc::Sender<Result<BlobChunk, Status>>,
 ) {
     while let Ok(slot) = chunks.reserve().await {
-        let data = match read(file.clone(), offset).await {
+        let data = match read(file.clone(), range.clone()).await {
             Ok(data) if data.is_empty() => return,
             Ok(data) => data,
             Err(error) => return slot.send(Err(Status::internal(format!("read a blob: {error}")))),
         };
-        offset += data.len() as u64;
+        range.start += data.len() as u64;
         let due = lock(&pacer).reserve(data.len(), Instant::now());
         if due > Instant::now() {
             sleep_until(due).await;
@@ -111,10 +139,10 @@ async fn send(
     }
 }
 
-async fn read(file: Arc<File>, offset: u64) -> std::io::Result<Bytes> {
+async fn read(file: Arc<File>, range: Range<u64>) -> std::io::Result<Bytes> {
     let read = move || {
-        let mut data = vec![0; CHUNK_BYTES];
-        let length = file.read_at(&mut data, offset)?;
+        let mut data = vec![0; (range.end - range.start).min(CHUNK_BYTES) as usize];
+        let length = file.read_at(&mut data, range.start)?;
         data.truncate(length);
         Ok(Bytes::from(data))
     };

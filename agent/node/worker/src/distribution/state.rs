@@ -12,6 +12,7 @@ use tokio::sync::{Notify, watch};
 use tonic::Status;
 use tonic::transport::Channel;
 
+use super::patch_cache::PatchCache;
 use crate::failure::Failure;
 
 /// Opens a channel to the image port of another node.
@@ -32,6 +33,9 @@ pub struct Distribution {
     pub(super) uses: tokio::sync::Mutex<u64>,
     /// Notified when this node has another image of the cluster.
     pub(super) changed: Notify,
+    pub(super) patches: PatchCache,
+    /// Held while a patch is made or applied, which takes up to 60 MB of memory.
+    pub(super) patching: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// The connections to the leader and to other nodes.
@@ -64,6 +68,10 @@ struct Progress {
 impl SharedBlobs {
     pub(super) fn add(&self, digest: &Digest) {
         lock(&self.digests).insert(digest.clone());
+    }
+
+    pub(super) fn contains(&self, digest: &Digest) -> bool {
+        lock(&self.digests).contains(digest)
     }
 
     pub(super) fn name_of(&self, digest: &Digest) -> BlobName {
@@ -114,6 +122,8 @@ impl Distribution {
             fetching: tokio::sync::Mutex::default(),
             uses: tokio::sync::Mutex::default(),
             changed: Notify::new(),
+            patches: PatchCache::default(),
+            patching: Arc::default(),
         }
     }
 
@@ -151,7 +161,7 @@ impl Distribution {
     pub(super) fn is_offered(&self, image: &str, digest: &Digest) -> bool {
         let offers = lock(&self.offers);
         let mut offers = offers.iter().filter_map(Weak::upgrade);
-        offers.any(|offer| offer.image == image && lock(&offer.digests).contains(digest))
+        offers.any(|offer| offer.image == image && offer.contains(digest))
     }
 
     /// Works with the image store, in a thread that may block.

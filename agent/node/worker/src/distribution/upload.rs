@@ -26,6 +26,7 @@ impl Distribution {
     /// Loads an archive. Returns the image's ID and the digest of its manifest.
     async fn load(
         &self,
+        name: Reference,
         mut archive: Streaming<UploadRequest>,
     ) -> Result<(Digest, Digest), Status> {
         let (sender, reader) = api::chunks::reader();
@@ -37,7 +38,7 @@ impl Distribution {
             }
             Ok::<_, Status>(())
         };
-        let loading = self.blocking(move |engine| engine.images().receive(reader));
+        let loading = self.blocking(move |engine| engine.images().receive(&name, reader));
         let (received, loaded) = tokio::join!(receiving, loading);
         received?;
         loaded.map_err(store_failed)
@@ -64,10 +65,19 @@ struct Uploads(Arc<Distribution>);
 #[tonic::async_trait]
 impl ImageUpload for Uploads {
     async fn find_layers(&self, request: Request<Layers>) -> Result<Response<Layers>, Status> {
-        let stored = self.0.blocking(|engine| engine.images().layers()).await;
-        let stored = stored.map_err(store_failed)?;
+        let check = request.extensions().get::<PushCheck>().cloned();
         let mut layers = request.into_inner();
+        let name = parse_name(&layers.name)?;
+        may_push(check.as_ref(), &name)?;
+
+        let found = self.0.blocking(move |engine| {
+            let images = engine.images();
+            Ok((images.layers()?, images.patch_bases(&name)?))
+        });
+        let (stored, bases) = found.await.map_err(store_failed)?;
+
         layers.chain_ids.retain(|layer| stored.contains(layer));
+        layers.bases = bases.iter().map(ToString::to_string).collect();
         Ok(Response::new(layers))
     }
 
@@ -77,19 +87,13 @@ impl ImageUpload for Uploads {
     ) -> Result<Response<UploadReply>, Status> {
         let check = request.extensions().get::<PushCheck>().cloned();
         let mut archive = request.into_inner();
-        let name = archive.message().await?.unwrap_or_default().name;
-        let parsed = name.parse::<Reference>().ok();
-        let Some(name) = parsed.filter(|name| name.is_in_cluster() && name.digest().is_none())
-        else {
-            return Err(Status::invalid_argument(format!(
-                "`{name}` is not a valid name for an image of the cluster: use cluster.local/NAME:TAG"
-            )));
-        };
-        let may_push = || check.iter().try_for_each(|check| check(&name.to_string()));
-        may_push()?;
-        let (id, manifest) = self.0.load(archive).await?;
+        let name = parse_name(&archive.message().await?.unwrap_or_default().name)?;
+        may_push(check.as_ref(), &name)?;
+
+        let (id, manifest) = self.0.load(name.clone(), archive).await?;
         // A deploy key may have been revoked during the upload.
-        may_push()?;
+        may_push(check.as_ref(), &name)?;
+
         // If the image were reported before the leader knows it, this node would be told to remove
         // it.
         let mut uses = self.0.uses.lock().await;
@@ -101,6 +105,20 @@ impl ImageUpload for Uploads {
         self.0.add_to_cluster(image).await?;
         Ok(Response::new(UploadReply {}))
     }
+}
+
+fn parse_name(name: &str) -> Result<Reference, Status> {
+    match name.parse::<Reference>() {
+        Ok(parsed) if parsed.is_in_cluster() && parsed.digest().is_none() => Ok(parsed),
+        _ => Err(Status::invalid_argument(format!(
+            "`{name}` is not a valid name for an image of the cluster: use cluster.local/NAME:TAG"
+        ))),
+    }
+}
+
+/// Only the request of a deploy key has a `check`.
+fn may_push(check: Option<&PushCheck>, name: &Reference) -> Result<(), Status> {
+    check.map_or(Ok(()), |check| check(&name.to_string()))
 }
 
 /// Gives a loaded image the name under which nodes keep it, and describes it.

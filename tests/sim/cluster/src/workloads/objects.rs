@@ -151,7 +151,10 @@ pub(super) async fn images(operator: &Operator<'_>) {
     };
     let client = operator.client();
     operator
-        .expect("find_layers", client.find_layers(Layers::default()))
+        .expect("find_layers", client.find_layers(Layers {
+name: "cluster.local/web:1".to_owned(),
+..Layers::default()
+}))
         .await;
 
     let parts = [
