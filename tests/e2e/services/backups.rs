@@ -3,6 +3,7 @@
 use tests::Cluster;
 use tests::cluster_registry::BUSYBOX;
 
+use crate::services::applications::in_shop;
 use crate::services::kit::{cluster, wait_for_copy, wait_for_volume};
 
 testkit::module_settings!(tier = ci);
@@ -138,4 +139,43 @@ fn a_backup_borrows_the_copy_of_replication_and_can_be_cancelled() {
     on_manager("doctor").code(1).has("--start-over s_data");
     on_manager("volume backup --start-over s_data").ok();
     wait_for_volume(&cluster, "s_data", |row| row["Problems"] == "");
+}
+
+#[testkit::settings(tier = release)]
+#[test]
+fn a_drill_suits_a_service_with_its_own_name_and_file_and_a_job() {
+    let Some(cluster) = cluster(1, 0) else { return };
+    let script = r#"
+        cat >compose.yaml <<END
+x-backup: &backup
+  {repo: ${PWD%/*}/backups, schedule: '@yearly', secret: keys, drill: {check: test -e /d/row}}
+services:
+  db:
+    image: $IMAGE
+    init: true
+    command: [sh, -c, 'hostname -i && ping -c1 db && grep cache /db.conf && exec sleep 9999']
+    healthcheck: {test: pidof sleep, interval: 1s}
+    environment: [VERSION]
+    volumes: ['data:/d', './db.conf:/db.conf']
+    deploy: {update_config: {monitor: 100ms}}
+  report: {image: '$IMAGE', command: touch /d/row, restart: 'no', volumes: ['reports:/d']}
+volumes: {data: {x-backup: *backup}, reports: {x-backup: *backup}}
+secrets: {keys: {content: RESTIC_PASSWORD=word}}
+END
+        mkdir ../backups; minictl up -d $WHERE; minictl compose exec db touch /d/row
+        for volume in shop_data shop_reports; do
+            eventually minictl volume backup $volume; minictl volume drill $volume
+        done
+
+        VERSION=2 minictl up -d
+        eventually prints 'runs no later migration' with_stderr minictl volume drill shop_data
+        minictl down -v; rm -r ../backups"#;
+
+    for options in ["--local", ""] {
+        in_shop(
+            &cluster,
+            "node1",
+            &format!("IMAGE={BUSYBOX} WHERE={options}{script}"),
+        );
+    }
 }

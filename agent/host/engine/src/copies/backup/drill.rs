@@ -5,16 +5,17 @@
 //! rest.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio as Stream;
 use std::time::{Duration, Instant};
 
 use spec::ContainerConfig;
-use spec::backup::{Action, BackupJob, BackupSelector, Cause, Failure, Outcome, Restore};
+use spec::backup::{Action, BackupJob, BackupSelector, Cause, Failure, Outcome, Report, Restore};
 use spec::health::HealthCheck;
 use spec::mode::PullPolicy;
 use spec::mount::{MountSource, MountSpec, is_system_path};
-use spec::network::NetworkAttach;
+use spec::network::{ExtraHost, NetworkAttach};
 use spec::volume::VolumeSpec;
 use sys::files::Durable;
 
@@ -30,6 +31,7 @@ use crate::record::{Container, Mount, MountKind, Record};
 use crate::state::json;
 use crate::state::private::private_directory;
 use crate::volume::{Volume, Volumes, crash};
+use crate::{COMPOSE_SERVICE_LABEL, SERVICE_NAME_LABEL, STACK_LABEL};
 
 /// The name of the container. A host has one drill at a time.
 const NAME: &str = "mini-drill";
@@ -106,10 +108,19 @@ impl Backups<'_> {
         let first = &volumes[0];
         let timeout = first.plan.drill.timeout.unwrap_or(DEFAULT_TIMEOUT);
         let mut spec = self.isolated_copy(&original.record, volumes)?;
+        add_own_names(&mut spec.container, original);
+        if original.has_completed() {
+            if check.is_none() {
+                return Err(failure(
+                    "only a job writes to it, which would end at once; give the drill a `check`",
+                ));
+            }
+            replace_by_idle_shell(&mut spec.container);
+        }
         spec.container.labels = BTreeMap::from([(LABEL.to_owned(), first.volume.name.clone())]);
         let copy = Containers::new(self.base).create(&spec)?;
 
-        let report = self.fill_copy(first, &original.record, &copy.record, guard)?;
+        let mut report = self.fill_copy(first, &original.record, &copy.record, guard)?;
         for other in &volumes[1..] {
             if scratch_for(&other.volume, &original.record, &copy.record).is_some() {
                 self.fill_copy(other, &original.record, &copy.record, guard)?;
@@ -124,8 +135,33 @@ impl Backups<'_> {
         };
         trial.renew_lease()?;
         Containers::new(self.base).start(copy.id(), Stdio::Detached)?;
-        trial.pass(check)?;
+
+        let caveat = self.caveat(first, &report)?;
+        trial.pass(check).map_err(|failed| match &caveat {
+            Some(caveat) => failure(format!("{failed}; {caveat}")),
+            None => failed,
+        })?;
+        report.warnings.extend(caveat);
         Ok(report)
+    }
+
+    /// Says what a drill can't show, if the volume has had a deployment since the restored backup.
+    fn caveat(&self, of: &BackupTarget, restored: &Report) -> Result<Option<String>> {
+        let current = Copies::new(self.base).provenance(&of.volume)?;
+        let saved = restored
+            .backups
+            .last()
+            .and_then(|backup| backup.provenance.as_ref());
+
+        Ok(match (saved, current) {
+            (Some(saved), Some(current)) if saved.deployed_at != current.deployed_at => {
+                Some(format!(
+                    "the backup is from deployment {saved}, and a drill runs no later migration; to try today's data, run `minictl volume backup {}` first",
+                    of.volume.name
+                ))
+            }
+            _ => None,
+        })
     }
 
     /// Returns the request for a container that runs the same program, but can't reach anything.
@@ -144,9 +180,17 @@ impl Backups<'_> {
             let mut parts = restored.iter().flat_map(BackupTarget::parts);
             parts.find_map(|(_, volume)| volume.part_in(mount))
         };
-        let mounts = original.mounts.iter();
-        let mounts =
-            mounts.filter_map(|mount| isolated_mount(original, mount, restored_part(mount)));
+        let mut mounts = Vec::new();
+        for mount in &original.mounts {
+            let part = restored_part(mount);
+            // An empty volume can't stand for a file, such as the settings of a stack's service.
+            let mount = Mount {
+                read_only: mount.read_only || (part.is_none() && self.is_file_of_volume(mount)?),
+                ..mount.clone()
+            };
+            mounts.extend(isolated_mount(original, &mount, part));
+        }
+
         // It has the start period of a real restore, but is asked more often.
         let health = original.health.clone().map(|check| HealthCheck {
             start_interval: Some(Duration::from_millis(500)),
@@ -160,7 +204,7 @@ impl Backups<'_> {
             container: ContainerConfig {
                 image: original.image_id.clone(),
                 env,
-                mounts: mounts.collect(),
+                mounts,
                 health: health
                     .filter(|check| check.command().is_some())
                     .or(theirs.health.clone()),
@@ -182,6 +226,17 @@ impl Backups<'_> {
             runtime: original.spec.runtime.clone(),
             ..RunSpec::default()
         })
+    }
+
+    fn is_file_of_volume(&self, mount: &Mount) -> Result<bool> {
+        let (MountKind::Volume { name, .. }, Some(subpath)) = (&mount.kind, &mount.subpath) else {
+            return Ok(false);
+        };
+        Ok(Volumes::new(self.base)
+            .get(name)?
+            .path
+            .join(subpath)
+            .is_file())
     }
 
     /// Restores the last backup of a volume into the scratch volumes that stand for its parts.
@@ -208,6 +263,37 @@ impl Backups<'_> {
         };
         self.run_job(of, Action::Restore(request), guard)
     }
+}
+
+/// Lets a copy find itself by the names that the original has in its network.
+fn add_own_names(copy: &mut ContainerConfig, original: &Container) {
+    let hostname = copy.hostname.get_or_insert_with(|| NAME.to_owned()).clone();
+    let service = original.own_label(COMPOSE_SERVICE_LABEL).or_else(|| {
+        let full_name = original.own_label(SERVICE_NAME_LABEL)?;
+        let stack = original.own_label(STACK_LABEL)?;
+        full_name.strip_prefix(stack)?.strip_prefix('_')
+    });
+
+    for name in [Some(hostname.as_str()), service].into_iter().flatten() {
+        copy.extra_hosts.push(ExtraHost {
+            name: name.to_owned(),
+            address: None,
+        });
+    }
+    // Without a network, there is no gateway either.
+    for host in &mut copy.extra_hosts {
+        host.address.get_or_insert(Ipv4Addr::LOCALHOST.into());
+    }
+}
+
+/// Makes the copy of a job wait for the check, which has nowhere to run once the job has ended.
+fn replace_by_idle_shell(copy: &mut ContainerConfig) {
+    copy.entrypoint = Some(vec!["/bin/sh".to_owned(), "-c".to_owned()]);
+    copy.command = vec!["while sleep 1; do :; done".to_owned()];
+    copy.health = Some(HealthCheck {
+        test: vec!["NONE".to_owned()],
+        ..HealthCheck::default()
+    });
 }
 
 /// Replaces a mount by one through which nothing of the host can be changed; `None` leaves it out.

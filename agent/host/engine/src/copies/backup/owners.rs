@@ -23,6 +23,14 @@ struct OwnerEvidence {
     has_health_check: bool,
 }
 
+impl Container {
+    /// Whether its program has ended by itself, with success.
+    pub(super) fn has_completed(&self) -> bool {
+        let state = &self.state;
+        !self.is_alive() && state.exit_code == Some(0) && !state.stopped && !state.stopped_by_host
+    }
+}
+
 impl Backups<'_> {
     /// Returns a container of the service that owns a volume. If nothing tells several services
     /// apart, it returns one of each.
@@ -55,7 +63,7 @@ impl Backups<'_> {
         writer: &Container,
         writers: &[Container],
     ) -> Result<OwnerEvidence> {
-        let Container { record, state, .. } = writer;
+        let record = &writer.record;
         let declared = Images::new(self.base).declared_volumes(&record.image_id)?;
         let mut mounts = record
             .mounts
@@ -64,7 +72,7 @@ impl Backups<'_> {
 
         Ok(OwnerEvidence {
             is_replica: !record.spec.remove && !record.spec.write_access.is_empty(),
-            is_lasting: state.exit_code != Some(0) || state.stopped || state.stopped_by_host,
+            is_lasting: !writer.has_completed(),
             expects_data: mounts
                 .any(|mount| declared.iter().any(|path| path.starts_with(&mount.target))),
             listens: writer
