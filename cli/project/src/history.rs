@@ -407,7 +407,10 @@ fn versions(replicas: &[Container]) -> Versions {
 /// Returns the last deployment that has worked before the newest one. If a service runs something
 /// else than the newest has left, an `up` was killed before its record, and counts as the newest.
 /// A rollback that is repeated keeps its target.
-fn default_target<'a>(history: &'a [Deployment], current: &Versions) -> Option<&'a Deployment> {
+pub(crate) fn default_target<'a>(
+    history: &'a [Deployment],
+    current: &Versions,
+) -> Option<&'a Deployment> {
     let newest = history.first()?;
     let is_replaced = current.iter().any(|(name, now)| {
         let then = newest.versions.get(name);

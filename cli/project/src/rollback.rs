@@ -10,7 +10,7 @@ use orchestrator::rollout::{DEFAULT_MONITOR, trial};
 use spec::Timestamp;
 
 use crate::error::{Error, Result};
-use crate::history::{Deployment, Entry, Version};
+use crate::history::{Deployment, Entry, Version, default_target};
 use crate::options::UpOptions;
 use crate::runner::{Runner, age, has_completed, is_active};
 use crate::snapshots::now;
@@ -20,7 +20,7 @@ use crate::{readiness, site};
 #[derive(Clone, Debug)]
 pub struct RollbackTarget {
     /// The number of the deployment.
-    pub(crate) number: u64,
+    pub number: u64,
     /// The snapshots that its record names.
     pub(crate) snapshots: Vec<ReleaseSnapshot>,
     /// The volumes that return to their snapshots.
@@ -276,14 +276,34 @@ impl Runner<'_> {
         })
     }
 
-    /// Says how the data can go back too, if it has changed since the target of a rollback.
-    pub(crate) fn advise_on_data(&self) -> Result<()> {
-        if let Some((target, _)) = self.way_back()? {
-            let command = format!(
-                "minictl compose -p {} rollback --to {}",
-                self.name, target.number
-            );
-            if let Some(advice) = release::advice(&target.snapshots, &command) {
+    /// Says how the data can go back too, if it has changed since the target of a rollback, or since
+    /// the deployment whose images these `services` have.
+    pub(crate) fn advise_on_data(&self, services: &[&Service], is_rollback: bool) -> Result<()> {
+        let history = self.history()?;
+        let good: Vec<_> = history
+            .iter()
+            .filter(|known| known.error.is_none())
+            .map(|known| release::GoodDeployment {
+                number: known.number,
+                rollback_to: known.rollback_to,
+                services: known
+                    .project
+                    .services
+                    .iter()
+                    .map(|service| &service.spec)
+                    .collect(),
+            })
+            .collect();
+        let specs: Vec<_> = services.iter().map(|service| &service.spec).collect();
+
+        let target = match release::reverted_to(&specs, &good).filter(|_| !is_rollback) {
+            Some(number) => history.iter().find(|known| known.number == number),
+            None => default_target(&history, &self.versions()?),
+        };
+        if let Some(target) = target {
+            let number = target.number;
+            let command = format!("minictl compose -p {} rollback --to {number}", self.name);
+            if let Some(advice) = release::advice(number, &target.snapshots, &command) {
                 self.warn(&advice);
             }
         }

@@ -87,7 +87,17 @@ impl Runner<'_> {
 
         let errors: Vec<Error> = results.into_iter().filter_map(Result::err).collect();
         if entry.touches_data || is_rollback {
-            self.conclude_release(!errors.is_empty() || is_rollback);
+            let advised = if is_rollback || !errors.is_empty() {
+                self.advise_on_data(services, is_rollback)
+            } else {
+                Ok(())
+            };
+            if let Err(error) = advised.and_then(|()| expire_snapshots(self.engine)) {
+                let why = sys::error::chain(&error);
+                self.warn(&format!(
+                    "the snapshots of earlier releases can't be checked: {why}"
+                ));
+            }
         }
 
         if errors.is_empty() {
@@ -97,21 +107,6 @@ impl Runner<'_> {
             Ok(own.collect())
         } else {
             Err(errors)
-        }
-    }
-
-    /// Removes expired snapshots, and gives advice if the old version may meet newer data.
-    fn conclude_release(&self, runs_old_version: bool) {
-        let advised = if runs_old_version {
-            self.advise_on_data()
-        } else {
-            Ok(())
-        };
-        if let Err(error) = advised.and_then(|()| expire_snapshots(self.engine)) {
-            let why = sys::error::chain(&error);
-            self.warn(&format!(
-                "the snapshots of earlier releases can't be checked: {why}"
-            ));
         }
     }
 

@@ -21,6 +21,10 @@ pub(super) fn roll_back(
     } = opened.runner().rollback(args.to, args.data.with_data)?;
     options.wait_timeout = time_limit(args.wait_timeout);
     let services: Vec<_> = project.services.iter().collect();
+    if let Some(target) = &options.rollback {
+        console::print_stderr(&format!("The target is deployment {}\n", target.number));
+    }
+
     if source.args.dry_run {
         return super::plan::show(&opened.engine, &project, &services, &options);
     }

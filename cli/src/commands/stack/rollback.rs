@@ -81,6 +81,7 @@ pub(crate) fn roll_back_and_wait(
         let losses: Vec<_> = volumes
             .map(|change| (change.name, change.details.join(", ")))
             .collect();
+        console::print_stderr(&format!("The target is deployment {}\n", plan.rollback_to));
         confirm_losses(&losses, data, invocation)?;
         // Another deployment during the question must not change what was agreed to.
         request.to = request.to.max(plan.rollback_to);

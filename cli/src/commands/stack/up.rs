@@ -8,6 +8,7 @@ use api::v1::{CountRequestsReply, DeployStackReply, GetStackRequest};
 use client::Client;
 use model::StackSpec;
 use model::http::Site;
+use orchestrator::release::{self, GoodDeployment};
 use remote::Hangup;
 use waiting::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
@@ -173,21 +174,30 @@ fn advise_on_data(client: &Client, stack: &str, failed: u64) -> Result<(), Failu
         stack: stack.to_owned(),
     };
     let history = client.get_stack(request)?.deployments;
-    let own = history.iter().find(|known| known.number == failed);
-    let target = history
-        .iter()
-        .find(|known| match own.and_then(|own| own.rollback_to) {
-            Some(number) => known.number == number,
-            None => known.number < failed && known.has_worked(),
-        });
+    let Some(own) = history.iter().find(|known| known.number == failed) else {
+        return Ok(());
+    };
 
-    if let Some(target) = target
-        && target.snapshots.iter().any(|snapshot| !snapshot.restored)
-    {
-        console::warn(&format!(
-            "the data has not gone back; if the old version can't run on it, use `minictl stack rollback {stack} --to {} --with-data`",
-            target.number
-        ));
+    let good: Vec<_> = history
+        .iter()
+        .filter(|known| known.number < failed && known.has_worked())
+        .map(|known| GoodDeployment {
+            number: known.number,
+            rollback_to: known.rollback_to,
+            services: known.spec.services.iter().collect(),
+        })
+        .collect();
+    let services: Vec<_> = own.spec.services.iter().collect();
+    let number = own
+        .rollback_to
+        .or_else(|| release::reverted_to(&services, &good))
+        .or(good.first().map(|last| last.number));
+
+    if let Some(target) = history.iter().find(|known| Some(known.number) == number) {
+        let command = format!("minictl stack rollback {stack} --to {}", target.number);
+        if let Some(advice) = release::advice(target.number, &target.snapshots, &command) {
+            console::warn(&advice);
+        }
     }
     Ok(())
 }

@@ -248,15 +248,42 @@ pub fn expired<'a>(
     expired
 }
 
-/// Returns the advice for an old version that may not run on today's data; `None` if the `record`
-/// of its deployment shows no change of the data. `command` is the rollback to that deployment.
-pub fn advice(record: &[ReleaseSnapshot], command: &str) -> Option<String> {
+/// A deployment that has worked.
+pub struct GoodDeployment<'a> {
+    /// Its number.
+    pub number: u64,
+    /// The number of the deployment that it has restored, if it is a rollback.
+    pub rollback_to: Option<u64>,
+    /// Its services.
+    pub services: Vec<&'a ServiceSpec>,
+}
+
+/// Returns the number of the deployment whose images some `services` go back to, as after a person
+/// has reverted a commit. That one has the data which they need. `history` has the newest first.
+pub fn reverted_to(services: &[&ServiceSpec], history: &[GoodDeployment<'_>]) -> Option<u64> {
+    let has_same_images = |earlier: &&GoodDeployment<'_>| {
+        services.iter().all(|service| {
+            earlier.services.iter().any(|old| {
+                old.name == service.name && old.task.container.image == service.task.container.image
+            })
+        })
+    };
+    let same = history.iter().find(has_same_images)?;
+
+    // After a rollback, the images of a later release lead forward again.
+    let running = history[0].rollback_to.unwrap_or(history[0].number);
+    (same.number < running).then_some(same.number)
+}
+
+/// Returns the advice for the deployment with this `number`, which may not run on today's data;
+/// `None` if its `record` shows no change of the data. `command` is the rollback to it.
+pub fn advice(number: u64, record: &[ReleaseSnapshot], command: &str) -> Option<String> {
     let volumes: Vec<&str> = outstanding(record)
         .map(|snapshot| &*snapshot.volume)
         .collect();
     (!volumes.is_empty()).then(|| {
         format!(
-            "the data in {} has not gone back; if the old version can't run on it, use `{command} --with-data`",
+            "the data in {} has not gone back; if the version of deployment {number} can't run on it, use `{command} --with-data`",
             volumes.join(", ")
         )
     })

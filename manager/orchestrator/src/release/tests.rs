@@ -123,3 +123,27 @@ fn only_new_answers_of_a_front_page_count() {
         assert_eq!(page.judge("web", answers, waited), expected);
     }
 }
+
+#[test]
+fn only_the_images_of_an_older_release_are_a_revert() {
+    let [first, second, third] = ["web:1", "web:2", "web:3"].map(|image| {
+        let mut web = service("web", &[]);
+        image.clone_into(&mut web.task.container.image);
+        web
+    });
+    let good = |number, rollback_to, web| GoodDeployment {
+        number,
+        rollback_to,
+        services: vec![web],
+    };
+    let history = [
+        good(3, Some(1), &first),
+        good(2, None, &second),
+        good(1, None, &first),
+    ];
+
+    assert_eq!(reverted_to(&[&first], &history[1..]), Some(1));
+    assert_eq!(reverted_to(&[&second], &history[1..]), None);
+    assert_eq!(reverted_to(&[&third], &history[1..]), None);
+    assert_eq!(reverted_to(&[&second], &history), None);
+}

@@ -201,6 +201,7 @@ fn plan_rollback(
         volumes::planned_restores(view, target, now)?
     } else {
         warnings.extend(release::advice(
+            target.number,
             &target.snapshots,
             &rollback_command(target),
         ));

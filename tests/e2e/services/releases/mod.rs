@@ -189,6 +189,19 @@ fn a_stack_that_shares_its_volume_with_its_migration_starts_in_order() {
 }
 
 #[test]
+fn a_reverted_file_is_told_the_deployment_that_has_its_data() {
+    let script = r#"
+    up; APP=2 up; refuses '--to 1 --with-data' up
+    minictl compose rollback --to 1 --with-data --yes; prints 1 minictl compose exec web cat /data/schema"#;
+    let never_back =
+        "'[ $$(cat /data/schema || echo 0) -le $$VERSION ] && echo $$VERSION >/data/schema'";
+    let file = NOTES.replace("'sleep 2; echo $$VERSION >/data/schema'", never_back);
+    for nodes in [0, 1] {
+        check(nodes, &file, script);
+    }
+}
+
+#[test]
 fn a_migration_that_fails_late_fails_its_deployment_although_nothing_else_changes() {
     let script = "up; sed -i 's/sleep 2;/sleep 6; exit 7;/' compose.yaml
     code 1 minictl up -d --wait migrate; prints failed minictl compose history";
