@@ -40,8 +40,9 @@ pub(crate) fn resolve(
         _ if name.reference == "scratch" => return Ok(Document::empty(platform)),
         _ => {}
     }
+
     match engine.images().get(&name.reference) {
-        Ok(image) if !request.pull => {
+        Ok(image) if !request.pull && request.tenant.is_none() => {
             let local = open(engine, lease, &image)?;
             if let Some(local) = local.filter(|local| platform.rank(&local.platform).is_some()) {
                 step.mark_cached();
@@ -55,9 +56,10 @@ pub(crate) fn resolve(
     let mut source = name.reference.clone();
     let reference: Reference = source.parse().map_err(images::Error::from)?;
     // The store has one image for each name. One that this host can't run must not take the name,
-    // so it is pulled by its digest.
-    if Platform::host().rank(&platform).is_none() && reference.digest().is_none() {
-        let digest = images::look_up(&reference, &options)?.digest;
+    // so it is pulled by its digest. Nor may a tenant change what a name means for others.
+    let keeps_name = Platform::host().rank(&platform).is_some() && request.tenant.is_none();
+    if !keeps_name && reference.digest().is_none() {
+        let digest = images::current_digest(&reference, &options)?;
         source = format!("{}@{digest}", reference.familiar_name());
     }
     let image = engine

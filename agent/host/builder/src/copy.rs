@@ -144,6 +144,11 @@ fn fetch<'a>(
                 .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o644)))
                 .map_err(Error::io("write", &path))?;
         }
+        Source::Url { .. } | Source::Git(_) if request.tenant.is_some() => {
+            return Err(Error::Invalid(
+                "the build of a followed stack can't ADD from a URL; download it with RUN".into(),
+            ));
+        }
         Source::Url { url, checksum, .. } => {
             fetched.name = remote::file_name(url);
             let path = fetched.directory.join(&fetched.name);

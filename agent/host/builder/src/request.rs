@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use images::{Layout, LayoutDirectory};
+use images::{Digest, Layout, LayoutDirectory};
 use spec::limit::Ulimit;
 use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
@@ -66,9 +66,21 @@ pub struct Request {
     pub allow_host_network: bool,
     /// The Dockerfile may use `RUN --security=insecure`.
     pub allow_privileged: bool,
+    /// The name of a party that has no rights on this host, if the build is theirs. It then shares
+    /// no cache with others, gets its base images from their registries, and can't make this host
+    /// download anything else.
+    pub tenant: Option<String>,
 }
 
 impl Request {
+    /// Returns a key of the cache that only builds of the same tenant have.
+    pub(crate) fn scoped(&self, key: Digest) -> Digest {
+        match &self.tenant {
+            Some(tenant) => crate::cache::key(&(tenant, key)),
+            None => key,
+        }
+    }
+
     /// Returns the value of a secret, of the client or else of this host; `None` if neither has it.
     pub(crate) fn secret(&self, id: &str) -> Result<Option<Vec<u8>>> {
         if let Some(client) = &self.client

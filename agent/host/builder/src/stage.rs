@@ -127,7 +127,8 @@ impl StepBuilder<'_> {
     fn key(&self, below: &[Layer], action: &Action, inputs: impl serde::Serialize) -> Digest {
         let latest_time = self.session.layer_options().latest_time;
         let below = chain_id(below).map(|layers| (layers, &self.below.lineage));
-        cache::key(&(KEY_VERSION, below, action, inputs, latest_time))
+        let key = cache::key(&(KEY_VERSION, below, action, inputs, latest_time));
+        self.session.request.scoped(key)
     }
 
     /// Takes the step's layer from the cache, or makes it and puts it there. Also returns its key,

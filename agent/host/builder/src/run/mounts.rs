@@ -118,7 +118,8 @@ impl Preparer<'_> {
                 permissions,
             } => {
                 let checksum = |input| self.session.checksum(input, query(source), self.step);
-                let key = cache::key(&(id, permissions, input.map(checksum).transpose()?)).hex();
+                let key = cache::key(&(id, permissions, input.map(checksum).transpose()?));
+                let key = self.session.request.scoped(key).hex();
                 if !self.mounts.caches.contains_key(&key) {
                     let fill = |path: &Path| {
                         match input {

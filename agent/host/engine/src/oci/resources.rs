@@ -29,6 +29,9 @@ pub(crate) struct Rate {
     pub(crate) rate: u64,
 }
 
+/// A twentieth of the default, so that a build gets little more than the time that services leave.
+const BUILD_CPU_SHARES: u64 = 50;
+
 /// Microseconds; the kernel's own.
 pub(crate) const CPU_PERIOD: u64 = 100_000;
 
@@ -49,7 +52,8 @@ pub(crate) fn resources(
         &spec.device_cgroup_rules,
     )?));
     result.set_memory(memory(requested));
-    result.set_cpu(cpu(requested, cpus)?);
+    let default_shares = spec.build_step.then_some(BUILD_CPU_SHARES);
+    result.set_cpu(cpu(requested, cpus, default_shares)?);
     result.set_pids(requested.pids_limit.map(|limit| {
         let mut pids = LinuxPids::default();
         pids.set_limit(
@@ -89,7 +93,11 @@ fn memory(requested: &Resources) -> Option<LinuxMemory> {
     Some(memory)
 }
 
-fn cpu(requested: &Resources, host_cpus: u32) -> Result<Option<LinuxCpu>> {
+fn cpu(
+    requested: &Resources,
+    host_cpus: u32,
+    default_shares: Option<u64>,
+) -> Result<Option<LinuxCpu>> {
     let mut cpu = LinuxCpu::default();
     if let Some(cpus) = requested.cpus.filter(|cpus| cpus.0 > 0) {
         if cpus.0 > u64::from(host_cpus) * 1_000_000_000 || cpus.0 < 10_000_000 {
@@ -110,7 +118,8 @@ fn cpu(requested: &Resources, host_cpus: u32) -> Result<Option<LinuxCpu>> {
         requested
             .cpu_shares
             .map(|shares| shares.0)
-            .filter(|shares| *shares > 0),
+            .filter(|shares| *shares > 0)
+            .or(default_shares),
     );
     cpu.set_cpus(requested.cpuset_cpus.as_ref().map(|list| list.0.clone()));
     cpu.set_mems(requested.cpuset_mems.as_ref().map(|list| list.0.clone()));
@@ -194,7 +203,7 @@ mod tests {
                 cpu_quota: quota,
                 ..Resources::default()
             };
-            let got = cpu(&requested, 2)
+            let got = cpu(&requested, 2, None)
                 .ok()
                 .map(|c| c.map(|c| (c.period(), c.quota())));
             assert_eq!(got, expected, "{cpus:?} {quota:?}");

@@ -45,6 +45,7 @@ impl BuildArgs {
             cache_to: caches("--cache-to", &self.cache_to, Path::new(""))?,
             client: None,
             policy: None,
+            tenant: None,
             pull: self.pull,
             no_cache: self.no_cache,
             no_cache_stages: self.no_cache_filter.clone(),
