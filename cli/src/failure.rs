@@ -129,7 +129,7 @@ ordinary_failures!(
 );
 
 #[cfg(target_os = "linux")]
-ordinary_failures!(alerts::Error, engine::Error);
+ordinary_failures!(alerts::Error, engine::Error, follow::Error);
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {

@@ -214,6 +214,16 @@ impl Invocation {
     /// The global options that were given, for another `minictl` that is to use the same daemon and
     /// the same containers.
     pub(crate) fn options(&self) -> Vec<OsString> {
+        // The daemon is always named, because the current context can change in the meantime.
+        let daemon = match &self.elsewhere {
+            Some(target) => target.option.clone().map(OsString::from),
+            None => ["--context", DEFAULT].map(OsString::from),
+        };
+        self.root_options().into_iter().chain(daemon).collect()
+    }
+
+    /// The global options that were given for the directories and the cgroup of containers.
+    pub(crate) fn root_options(&self) -> Vec<OsString> {
         let global = self.global.clone();
         let values = [
             ("--data-root", global.data_root.map(OsString::from)),
@@ -223,12 +233,7 @@ impl Invocation {
         let given = values
             .into_iter()
             .filter_map(|(name, value)| Some([name.into(), value?]));
-        // The daemon is always named, because the current context can change in the meantime.
-        let daemon = match &self.elsewhere {
-            Some(target) => target.option.clone().map(OsString::from),
-            None => ["--context", DEFAULT].map(OsString::from),
-        };
-        given.flatten().chain(daemon).collect()
+        given.flatten().collect()
     }
 
     /// Whether commands are meant for this host, and not for the daemon of another one.

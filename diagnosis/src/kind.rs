@@ -50,6 +50,8 @@ kinds! {
     Redundancy = "redundancy", Problem;
     /// An update has paused, or was interrupted.
     Deployment = "deployment", Problem;
+    /// A commit of a followed branch or an automatic update has failed, or can't be fetched.
+    Follow = "follow", Problem;
     /// The last run of a scheduled job has failed, or is late.
     Job = "job", Problem;
     /// Most requests to a site fail, or some keep failing.
@@ -94,6 +96,8 @@ kinds! {
     Unchecked = "unchecked", Problem;
     /// An update has failed, and the previous version works again.
     RolledBack = "rolled-back", Notice;
+    /// The tag of a service's image refers to a newer one.
+    Outdated = "outdated", Notice;
     /// The history shows something unusual, such as an OOM kill or throttling.
     Incident = "incident", Notice;
     /// It doesn't serve yet, and may still come to that by itself.

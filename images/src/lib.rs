@@ -78,7 +78,9 @@ pub use origin::{OfferedImage, OfferedLayer, Origin};
 pub use patches::{LayerPatch, choose_base};
 pub use platform::{Platform, PlatformError};
 pub use progress::{LayerState, NoProgress, Progress, PullEvent, PushEvent, UploadState};
-pub use pull::{RemoteDescriptor, RemoteImage, credentials, describe, look_up, pull};
+pub use pull::{
+    RemoteDescriptor, RemoteImage, credentials, current_digest, describe, look_up, pull,
+};
 pub use push::{Pushed, push, push_artifact, push_list};
 pub use reference::{DEFAULT_REGISTRY, Reference, ReferenceError};
 pub use registry::{Repository, host_of, remote_tags, search};

@@ -24,7 +24,7 @@ pub fn resolve(
     Ok(result)
 }
 
-/// Refuses invalid names of variables.
+/// Refuses invalid names of variables, and values that were never decrypted.
 pub fn check(entry: &str) -> Result<(), ParseError> {
     let name = entry.split('=').next().unwrap_or_default();
     if name.is_empty() || name.contains(char::is_whitespace) || entry.contains('\0') {
@@ -33,6 +33,16 @@ pub fn check(entry: &str) -> Result<(), ParseError> {
             entry,
             "its name is empty or has a space",
             "NAME=VALUE or NAME",
+        ));
+    }
+
+    // Docker's own clients send the lines of an env file as they are.
+    if entry[name.len()..].starts_with("=ENC[AES256_GCM,") {
+        return Err(ParseError::new(
+            "environment variable",
+            name,
+            "its value is still encrypted with SOPS",
+            "a value from `sops decrypt`, or an env file that minictl reads itself",
         ));
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Pull policies, shared namespaces, and file modes.
 
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +35,36 @@ impl FromStr for PullPolicy {
                 "always, missing or never",
             )),
         }
+    }
+}
+
+/// Returns the time between two automatic updates that a `pull_policy` of Compose asks for:
+/// `daily`, `weekly`, or one such as `every_12h`. `None` for any other policy.
+pub fn update_interval(policy: &str) -> Result<Option<Duration>, ParseError> {
+    const DAY: Duration = Duration::from_hours(24);
+    const WEEK: Duration = Duration::from_hours(7 * 24);
+    let invalid = || {
+        let why = "its interval can't be read, or is less than a second";
+        ParseError::new("pull policy", policy, why, "every_12h")
+    };
+
+    let interval = match (policy, policy.strip_prefix("every_")) {
+        ("daily", _) => return Ok(Some(DAY)),
+        ("weekly", _) => return Ok(Some(WEEK)),
+        (_, Some(interval)) => interval,
+        (_, None) => return Ok(None),
+    };
+
+    // Only here does Compose have weeks.
+    let (weeks, rest) = interval.split_once('w').unwrap_or(("0", interval));
+    let weeks: u16 = weeks.parse().map_err(|_| invalid())?;
+    let rest = match rest {
+        "" => Duration::ZERO,
+        rest => crate::duration::parse(rest).map_err(|_| invalid())?,
+    };
+    match rest.saturating_add(WEEK * weeks.into()) {
+        total if total.as_secs() > 0 => Ok(Some(total)),
+        _ => Err(invalid()),
     }
 }
 
@@ -137,6 +168,23 @@ sharing!(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pull_policy_may_ask_for_updates() {
+        for (policy, hours) in [
+            ("always", Some(None)),
+            ("daily", Some(Some(24))),
+            ("weekly", Some(Some(168))),
+            ("every_12h", Some(Some(12))),
+            ("every_1w2d", Some(Some(216))),
+            ("every_0s", None),
+            ("every_", None),
+            ("every_day", None),
+        ] {
+            let expected = hours.map(|hours| hours.map(Duration::from_hours));
+            assert_eq!(update_interval(policy).ok(), expected, "{policy}");
+        }
+    }
 
     #[test]
     fn modes_of_files_are_octal() {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use crate::dotenv::{self, Variables};
 use crate::error::{Error, Fault, Result};
+use crate::file_system::PlainFile;
 use crate::location::{File, Notes, Path, TextRange};
 use crate::request::Request;
 
@@ -36,15 +37,15 @@ impl Environment {
     ) -> Result<Environment> {
         let mut read = Variables::new();
         for NamedFile { path, named } in files {
-            let text = match notes.file_system.read_to_string(path) {
-                Ok(text) => text,
+            let file = match notes.file_system.read_plain(path) {
+                Ok(file) => file,
                 Err(error) if !must && error.kind() == std::io::ErrorKind::NotFound => continue,
                 // Python's virtual environments are often called `.env`.
                 Err(_) if !must && notes.file_system.is_directory(path) => continue,
                 Err(error) => return Err(unreadable_file(path, *named, error)),
             };
             let lookup = |name: &str| self.get(name);
-            read_into(&mut read, notes, path, text, |text, read| {
+            read_into(&mut read, notes, path, &file, |text, read| {
                 dotenv::parse(text, &lookup, read)
             })?;
         }
@@ -68,11 +69,11 @@ pub fn read_env_files(
     let notes = Notes::new(request);
     let mut read = Variables::new();
     let result = paths.iter().try_for_each(|path| {
-        let text = notes
+        let file = notes
             .file_system
-            .read_to_string(path)
+            .read_plain(path)
             .map_err(|error| unreadable_file(path, None, error))?;
-        read_into(&mut read, &notes, path, text, |text, read| {
+        read_into(&mut read, &notes, path, &file, |text, read| {
             dotenv::parse(text, &|name| request.env.get(name).cloned(), read)
         })
     });
@@ -91,10 +92,18 @@ pub(crate) fn read_into(
     variables: &mut Variables,
     notes: &Notes,
     path: &FilePath,
-    text: String,
+    file: &PlainFile,
     parse: impl FnOnce(&str, &mut Variables) -> Result<(), dotenv::LineError>,
 ) -> Result<()> {
+    let text = file
+        .text()
+        .map_err(|error| unreadable_file(path, None, error))?;
+
     parse(&text, variables).map_err(|error| {
+        if file.is_decrypted {
+            return Fault::bare(PlainFile::invalid_line(path, error.line));
+        }
+
         let line = text.lines().nth(error.line - 1).unwrap_or_default();
         let length = line.trim_end().chars().count();
         let file = notes.add(File::new(

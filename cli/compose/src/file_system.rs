@@ -16,10 +16,12 @@ const DESCRIPTORS: [&str; 3] = ["/dev/fd", "/dev/stdin", "/proc/self/fd"];
 pub struct FileSystem {
     read: Arc<Read>,
     kind: Arc<dyn Fn(&Path) -> PathKind + Send + Sync>,
+    decrypt: Arc<Decrypt>,
     /// What was read from pipes. Files are loaded several times, but a pipe can be read only once.
     piped: Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>,
 }
 
+type Decrypt = dyn Fn(&Path, &[u8]) -> io::Result<Option<Vec<u8>>> + Send + Sync;
 type Read = dyn Fn(&Path) -> io::Result<Vec<u8>> + Send + Sync;
 
 /// What a path leads to, after symbolic links.
@@ -33,6 +35,28 @@ pub enum PathKind {
     Directory,
     /// Anything else, such as a pipe or a broken link. Reading it tells more.
     Other,
+}
+
+/// The content of a file that may have been encrypted.
+#[derive(Default)]
+pub struct PlainFile {
+    /// The plain content.
+    pub content: Vec<u8>,
+    /// Whether the file is encrypted. No message may quote its content then.
+    pub is_decrypted: bool,
+}
+
+impl PlainFile {
+    /// Returns the content as text. The error is `InvalidData` if it is not UTF-8.
+    pub fn text(&self) -> io::Result<String> {
+        io::read_to_string(&self.content[..])
+    }
+
+    /// Returns the message for a line of a decrypted env file that can't be read.
+    pub fn invalid_line(path: &Path, line: usize) -> String {
+        let path = path.display();
+        format!("line {line} of the decrypted {path} is not valid; correct it with `sops edit`")
+    }
 }
 
 impl Default for FileSystem {
@@ -63,8 +87,32 @@ impl FileSystem {
         FileSystem {
             read: Arc::new(read),
             kind: Arc::new(kind),
+            decrypt: Arc::new(|_, _| Ok(None)),
             piped: Arc::default(),
         }
+    }
+
+    /// Sets the function that decrypts env files and secrets. It gets the path and the content of a
+    /// file, and returns `None` if that is not encrypted.
+    #[must_use]
+    pub fn with_decryption(
+        self,
+        decrypt: impl Fn(&Path, &[u8]) -> io::Result<Option<Vec<u8>>> + Send + Sync + 'static,
+    ) -> FileSystem {
+        FileSystem {
+            decrypt: Arc::new(decrypt),
+            ..self
+        }
+    }
+
+    /// Reads an env file or a secret, and decrypts it if it is encrypted.
+    pub fn read_plain(&self, path: &Path) -> io::Result<PlainFile> {
+        let content = self.read(path)?;
+        let decrypted = (self.decrypt)(path, &content)?;
+        Ok(PlainFile {
+            is_decrypted: decrypted.is_some(),
+            content: decrypted.unwrap_or(content),
+        })
     }
 
     /// Reads a whole file. A pipe has the same content each time.

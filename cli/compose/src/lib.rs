@@ -65,7 +65,7 @@ pub use discover::discover;
 pub use document::Document;
 pub use environment::read_env_files;
 pub use error::{Error, Location, Warning};
-pub use file_system::{FileSystem, PathKind};
+pub use file_system::{FileSystem, PathKind, PlainFile};
 pub use host::{
     Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, SentFiles, Service, Volume,
     WatchAction, WatchRule, built_image,

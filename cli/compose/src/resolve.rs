@@ -8,6 +8,7 @@ use std::path::Path as FilePath;
 use crate::dotenv::{self, Variables};
 use crate::environment::{Environment, read_into, unreadable_file};
 use crate::error::Result;
+use crate::file_system::PlainFile;
 use crate::location::{Notes, Path, TextRange};
 use crate::tree::{Key, Map, Mark, Node, Value};
 use crate::view::View;
@@ -158,8 +159,8 @@ fn variables_of(
     };
     let resolved = absolute(path.text()?, path.at(), environment, notes);
     let resolved = FilePath::new(&resolved);
-    let text = match notes.file_system.read_to_string(resolved) {
-        Ok(text) => text,
+    let file = match notes.file_system.read_plain(resolved) {
+        Ok(file) => file,
         Err(error) if !required && error.kind() == ErrorKind::NotFound => return Ok(()),
         Err(error) => {
             return Err(unreadable_file(
@@ -169,7 +170,7 @@ fn variables_of(
             ));
         }
     };
-    read_into(read, notes, resolved, text, |text, read| match raw {
+    read_into(read, notes, resolved, &file, |text, read| match raw {
         Some(_) => dotenv::parse_raw(text, lookup, read),
         None => dotenv::parse(text, lookup, read),
     })
@@ -185,13 +186,17 @@ fn labels(service: &mut Map, path: &Path, environment: &Environment, notes: &Not
     for file in View::new(&files, path.key("label_file"), notes).items()? {
         let resolved = absolute(file.text()?, file.at(), environment, notes);
         let resolved = FilePath::new(&resolved);
-        let text = notes
+        let content = notes
             .file_system
-            .read_to_string(resolved)
+            .read(resolved)
             .map_err(|error| unreadable_file(resolved, Some((file.at(), &file.path)), error))?;
         // Labels only refer to other labels, as in Compose.
         let before = read.clone();
-        read_into(&mut read, notes, resolved, text, |text, read| {
+        let file_of_labels = PlainFile {
+            content,
+            is_decrypted: false,
+        };
+        read_into(&mut read, notes, resolved, &file_of_labels, |text, read| {
             dotenv::parse(text, &|name| before.get(name).cloned(), read)
         })?;
         name_new(&mut named, &read, &before, file.at());

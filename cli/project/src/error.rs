@@ -31,6 +31,9 @@ pub enum Error {
         /// The error that occurred.
         source: Box<Error>,
     },
+    /// An automatic update has met another change of the project.
+    #[error("the project doesn't run as it was last deployed, or has just changed")]
+    Changed,
     /// The files and the command line ask for something that can't be done.
     #[error("{0}")]
     Invalid(String),

@@ -46,6 +46,7 @@ mod snapshots;
 mod step;
 mod stopping;
 mod up;
+mod updates;
 mod writers;
 
 pub use desired::{build_order, replicas, select};
@@ -60,3 +61,4 @@ pub use runner::{Event, Runner, is_active};
 pub use scope::{RemoveImages, Selection, Verb};
 pub use snapshots::expire_snapshots;
 pub use stopping::{finish_retirement, run_stop_hooks};
+pub use updates::{PreparedUpdate, tagged_services};

@@ -14,6 +14,9 @@ use crate::rollback::{RollbackTarget, is_skipped};
 pub struct UpOptions {
     /// The command, as the history shows it; `None` if this is not recorded as a deployment.
     pub reason: Option<String>,
+    /// The number of the newest deployment when the project was read from the history. If another
+    /// one has come since, nothing is done.
+    pub based_on: Option<u64>,
     /// Numbers of replicas that replace those in the files, by service.
     pub scale: BTreeMap<String, u64>,
     /// Leave the other services as many replicas as they have, if they have any.

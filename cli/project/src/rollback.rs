@@ -276,8 +276,8 @@ impl Runner<'_> {
         })
     }
 
-    /// Says how the data can go back too, if it has changed since the target of a rollback, or since
-    /// the deployment whose images these `services` have.
+    /// Says how the data can go back too, if it has changed since the target of a rollback, or
+    /// since the deployment whose images these `services` have.
     pub(crate) fn advise_on_data(&self, services: &[&Service], is_rollback: bool) -> Result<()> {
         let history = self.history()?;
         let good: Vec<_> = history

@@ -36,6 +36,11 @@ impl Runner<'_> {
         let lock = self.lock().map_err(|error| vec![error])?;
         self.forget_history_if_gone().map_err(|error| vec![error])?;
         let history = self.history().ok();
+        let newest = history.iter().flatten().next().map(|known| known.number);
+        if options.based_on.is_some() && options.based_on != newest {
+            return Err(vec![Error::Changed]);
+        }
+
         let (snapshots, mut entry) = self
             .begin(project, services, options, history.as_deref())
             .map_err(|error| vec![error])?;

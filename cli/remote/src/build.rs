@@ -11,15 +11,32 @@ use builder::{CachePlace, Dockerfile, Request, Secret, Source, Target};
 use compose::BuildSecret;
 use dockerfile::{DOCKERFILES, Ignore};
 use engine::Engine;
+use spec::network::{NetworkAttach, NetworkEndpoint};
 use sys::error::at;
 
 use crate::agent::AgentConnection;
 use crate::build_inputs::{find_dockerfile, offer_context};
+use crate::inputs::may_be_encrypted;
 use crate::{Caller, Error};
 
-/// Makes a request read from the caller, if that is another machine.
+/// Makes a request read from the caller if that is another machine, and keeps it within the
+/// caller's rights.
 pub fn adapt(mut request: Request, caller: &Caller) -> Result<Request, Error> {
     if caller.link().is_none() {
+        if let Some(tenant) = caller
+            .checkout()
+            .and_then(|checkout| checkout.tenant.clone())
+        {
+            confine(&request, caller)?;
+            request
+                .network
+                .get_or_insert(NetworkAttach::Network(NetworkEndpoint {
+                    network: tenant.build_network(),
+                    ..NetworkEndpoint::default()
+                }));
+            request.tenant = Some(tenant);
+        }
+        decrypt_secrets(&mut request, caller);
         return Ok(request);
     }
     refuse_unsupported(&request)?;
@@ -36,6 +53,74 @@ pub fn adapt(mut request: Request, caller: &Caller) -> Result<Request, Error> {
         ..Files::default()
     }));
     Ok(request)
+}
+
+/// Refuses a build of a followed stack that would use more of this host than its repository.
+fn confine(request: &Request, caller: &Caller) -> Result<(), Error> {
+    let refuse = |what: &str| {
+        Err(Error::refused(format!(
+            "the build of a followed stack can't have {what}; remove that, or deploy with a key from CI"
+        )))
+    };
+    let is_isolated = matches!(request.network, None | Some(NetworkAttach::None));
+    for (is_used, what) in [
+        (!is_isolated, "`network`"),
+        (!request.ssh.is_empty(), "`ssh`"),
+        (request.tags.len() > 1, "`tags`"),
+        (!request.cache_from.is_empty(), "`cache_from`"),
+        (!request.cache_to.is_empty(), "`cache_to`"),
+    ] {
+        if is_used {
+            return refuse(what);
+        }
+    }
+
+    let mut paths = Vec::new();
+    for source in request.contexts.values().chain([&request.context]) {
+        match source {
+            Source::Path(path) => paths.push(path.clone()),
+            Source::Image(_) => {}
+            _ => return refuse("a context that is not in its repository"),
+        }
+    }
+    if let (Dockerfile::Path(name), Source::Path(context)) = (&request.dockerfile, &request.context)
+    {
+        let path = context.join(name);
+        paths.extend([path.with_added_extension("dockerignore"), path]);
+    }
+    for secret in request.secrets.values() {
+        match secret {
+            Secret::File(path) => paths.push(path.clone()),
+            Secret::Value(_) => {}
+            Secret::Env(name) => {
+                return refuse(&format!("a secret from the unset variable {name}"));
+            }
+        }
+    }
+
+    for path in paths {
+        caller.check_readable(&path).map_err(at(&path))?;
+    }
+    Ok(())
+}
+
+/// Makes the builder ask for the secrets that have to be decrypted, if it needs them.
+fn decrypt_secrets(request: &mut Request, caller: &Caller) {
+    let secrets: BTreeMap<String, Secret> = request
+        .secrets
+        .extract_if(
+            ..,
+            |_, secret| matches!(secret, Secret::File(path) if may_be_encrypted(path)),
+        )
+        .collect();
+
+    if !secrets.is_empty() {
+        request.client = Some(Arc::new(Files {
+            secrets,
+            caller: caller.clone(),
+            ..Files::default()
+        }));
+    }
 }
 
 /// Calls `build`. If the caller is another machine, the outputs of the request are written to a
@@ -175,7 +260,7 @@ pub fn secret((id, secret): (String, BuildSecret)) -> (String, Secret) {
 
 fn read_secret(secret: &Secret, caller: &Caller) -> io::Result<Vec<u8>> {
     match secret {
-        Secret::File(path) => caller.read(path).map_err(at(path)),
+        Secret::File(path) => Ok(caller.files().read_plain(path).map_err(at(path))?.content),
         Secret::Value(value) => Ok(value.clone().into_bytes()),
         Secret::Env(name) => caller
             .variable(name)

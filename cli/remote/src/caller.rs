@@ -10,12 +10,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use compose::{FileSystem, PathKind};
 use registries::auth::CredentialSource;
+use sys::error::at;
 
-use crate::Error;
 use crate::answer::{self, Destination, Offers, Source};
+use crate::checkout::Checkout;
 use crate::link::Link;
 use crate::tree::{self, Listing};
 use crate::wire::{self, CallerRequest, Recording};
+use crate::{Error, sops};
 
 /// The name under which standard input is recorded.
 const STANDARD_INPUT: &str = "";
@@ -34,6 +36,8 @@ enum Role {
     Client(Arc<Mutex<Outbox>>),
     /// The command was forwarded to this host. Small files come from the recording.
     Server(Arc<Recording>, Arc<Link>),
+    /// Nobody has typed the command. It deploys a commit of a followed branch.
+    Checkout(Arc<Checkout>),
 }
 
 /// What the client sends with a command, and what it lets the server ask for.
@@ -52,6 +56,31 @@ impl Caller {
         Ok((Caller(role), words))
     }
 
+    /// Returns the caller of a command that deploys a commit.
+    pub fn of_checkout(checkout: Checkout) -> Caller {
+        Caller(Role::Checkout(Arc::new(checkout)))
+    }
+
+    /// Returns the commit that the command deploys, if nobody has typed it.
+    pub(crate) fn checkout(&self) -> Option<&Checkout> {
+        match &self.0 {
+            Role::Checkout(checkout) => Some(checkout),
+            Role::Local | Role::Client(_) | Role::Server(..) => None,
+        }
+    }
+
+    /// Whether containers get copies of the caller's files, because those are on another machine or
+    /// don't last.
+    pub fn sends_files(&self) -> bool {
+        self.link().is_some() || self.checkout().is_some()
+    }
+
+    /// Fails if the caller may not read a path of this machine.
+    pub(crate) fn check_readable(&self, path: &Path) -> io::Result<()> {
+        self.checkout()
+            .map_or(Ok(()), |checkout| checkout.check_readable(path))
+    }
+
     /// Returns what `read` has read and offered on this machine.
     pub(crate) fn record(read: impl FnOnce(&Caller) -> Result<(), Error>) -> Result<Outbox, Error> {
         let caller = Caller(Role::Client(Arc::default()));
@@ -63,15 +92,19 @@ impl Caller {
     pub fn link(&self) -> Option<&Link> {
         match &self.0 {
             Role::Server(_, link) => Some(link),
-            Role::Local | Role::Client(_) => None,
+            Role::Local | Role::Client(_) | Role::Checkout(_) => None,
         }
     }
 
-    /// Refuses `what` if the caller is another machine, and says what to do `instead`.
+    /// Refuses `what` if the caller [sends its files](Self::sends_files), and says what to do
+    /// `instead`.
     pub fn require_same_machine(&self, what: &str, instead: &str) -> Result<(), Error> {
-        match self.link() {
-            Some(_) => Err(Error::needs_same_machine(what, instead)),
-            None => Ok(()),
+        match &self.0 {
+            Role::Server(..) => Err(Error::needs_same_machine(what, instead)),
+            Role::Checkout(_) => Err(Error::refused(format!(
+                "{what} doesn't work for a followed branch; {instead}"
+            ))),
+            Role::Local | Role::Client(_) => Ok(()),
         }
     }
 
@@ -79,7 +112,8 @@ impl Caller {
     pub fn logins(&self) -> CredentialSource {
         match &self.0 {
             Role::Server(_, link) => CredentialSource::Provider(link.clone()),
-            Role::Local | Role::Client(_) => CredentialSource::DockerConfig,
+            Role::Checkout(checkout) if checkout.tenant.is_some() => CredentialSource::Anonymous,
+            Role::Local | Role::Client(_) | Role::Checkout(_) => CredentialSource::DockerConfig,
         }
     }
 
@@ -87,6 +121,7 @@ impl Caller {
     pub fn directory(&self) -> io::Result<PathBuf> {
         match &self.0 {
             Role::Server(sent, _) => Ok(sent.directory.clone()),
+            Role::Checkout(checkout) => Ok(checkout.directory.clone()),
             Role::Local | Role::Client(_) => std::env::current_dir(),
         }
     }
@@ -96,6 +131,7 @@ impl Caller {
     pub fn variables(&self) -> BTreeMap<String, String> {
         match &self.0 {
             Role::Server(sent, _) => sent.variables.clone(),
+            Role::Checkout(checkout) => checkout.variables(),
             Role::Local | Role::Client(_) => answer::environment(),
         }
     }
@@ -107,8 +143,10 @@ impl Caller {
 
     /// Returns the git commit of the project in `directory`, such as `1a2b3c4-dirty`.
     pub fn commit(&self, directory: &Path) -> Option<String> {
-        if let Role::Server(sent, _) = &self.0 {
-            return sent.commit.clone();
+        match &self.0 {
+            Role::Server(sent, _) => return sent.commit.clone(),
+            Role::Checkout(checkout) => return Some(checkout.commit.clone()),
+            Role::Local | Role::Client(_) => {}
         }
         let commit = crate::git::commit(directory);
         self.with_outbox(|outbox| outbox.recording.commit.clone_from(&commit));
@@ -119,10 +157,12 @@ impl Caller {
     pub fn files(&self) -> FileSystem {
         let reader = self.clone();
         let inspector = self.clone();
+        let decrypter = self.clone();
         FileSystem::new(
             move |path| reader.read(path),
             move |path| inspector.kind(path),
         )
+        .with_decryption(move |path, content| decrypter.decrypt(path, content))
     }
 
     /// Reads all of standard input, which is a small text.
@@ -171,8 +211,25 @@ impl Caller {
     pub fn list(&self, root: &Path, follow: bool) -> io::Result<Listing> {
         match self.link() {
             Some(link) => link.list(root, Vec::new()),
-            None => tree::list(root, follow, |_, _| true),
+            None => {
+                self.check_readable(root).map_err(at(root))?;
+                tree::list(root, follow, |_, _| true)
+            }
         }
+    }
+
+    /// Makes `copy` like the caller's tree at `root`, whose [listing](Self::list) is `wanted`.
+    pub fn update(&self, root: &Path, wanted: &Listing, copy: &Path) -> io::Result<()> {
+        if let Some(link) = self.link() {
+            return link.update(root, wanted, copy);
+        }
+
+        let duplicate = |name: &&PathBuf| {
+            std::fs::copy(tree::below(root, name), tree::below(copy, name)).map(drop)
+        };
+        tree::update(copy, wanted, |names| names.iter().try_for_each(duplicate))
+            // Half a copy may have filled the disk.
+            .or_else(|error| sys::files::remove_tree(copy).and(Err(error)))
     }
 
     /// Copies the archive of a container's `source` to a `target` that the command line names, by
@@ -205,7 +262,29 @@ impl Caller {
     /// Sends a small file with the command. An error is recorded too, and the server reports it if
     /// it needs the file.
     pub(crate) fn attach(&self, path: &Path) {
-        let _ = self.read(path);
+        let _ = self.files().read_plain(path);
+    }
+
+    /// Returns the plain text of a file; `None` if it is not encrypted. The keys are on the machine
+    /// where the command was typed, so a server gets the plain text from there.
+    fn decrypt(&self, path: &Path, content: &[u8]) -> io::Result<Option<Vec<u8>>> {
+        if let Role::Server(sent, _) = &self.0
+            && let Some(plain) = sent.decrypted.get(path)
+        {
+            return plain.clone().map(Some).map_err(io::Error::other);
+        }
+
+        let keys = match self.checkout() {
+            None => sops::Keys::OfUser,
+            Some(checkout) if checkout.tenant.is_none() => sops::Keys::OfProject,
+            Some(_) => sops::Keys::OfStack,
+        };
+        let result = sops::decrypt(path, content, keys).transpose();
+        if let Some(result) = &result {
+            let copy = result.as_ref().cloned().map_err(ToString::to_string);
+            self.with_outbox(|outbox| outbox.recording.decrypted.insert(path.to_owned(), copy));
+        }
+        result.transpose()
     }
 
     /// Lets the server read a file or a directory.
@@ -241,6 +320,7 @@ impl Caller {
     ) -> io::Result<Vec<u8>> {
         let known = match &self.0 {
             Role::Local => return read(),
+            Role::Checkout(checkout) => return checkout.check_readable(path).and_then(|()| read()),
             Role::Client(_) => self
                 .with_outbox(|outbox| outbox.recording.files.get(path).cloned())
                 .flatten(),
@@ -263,6 +343,9 @@ impl Caller {
         if let Role::Server(sent, _) = &self.0 {
             return sent.kinds.get(path).copied().unwrap_or(PathKind::Other);
         }
+        if self.check_readable(path).is_err() {
+            return PathKind::Missing;
+        }
         let kind = FileSystem::default().kind(path);
         self.with_outbox(|outbox| outbox.recording.kinds.insert(path.to_owned(), kind));
         kind
@@ -274,7 +357,7 @@ impl Caller {
             Role::Client(outbox) => Some(act(&mut outbox
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner))),
-            Role::Local | Role::Server(..) => None,
+            Role::Local | Role::Server(..) | Role::Checkout(_) => None,
         }
     }
 }

@@ -25,6 +25,7 @@ pub mod build;
 pub mod build_inputs;
 mod build_secret;
 mod caller;
+mod checkout;
 pub mod compose_files;
 mod error;
 mod file_argument;
@@ -34,12 +35,14 @@ mod inputs;
 mod link;
 mod page;
 mod place;
+pub mod sops;
 pub mod tree;
 mod unpack;
 mod variables;
 mod wire;
 
 pub use caller::Caller;
+pub use checkout::Checkout;
 pub use error::Error;
 pub use file_argument::{BuildFiles, FileArgument, ProjectFiles, ProjectUse};
 #[cfg(target_os = "linux")]

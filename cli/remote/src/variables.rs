@@ -18,6 +18,7 @@ pub(crate) fn is_needed(name: &str, recording: &Recording) -> bool {
     let mut texts = files
         .filter(|(path, _)| !recording.build_files.contains(*path))
         .flat_map(|(_, content)| content)
+        .chain(recording.decrypted.values().flatten())
         .map(|content| String::from_utf8_lossy(content));
 
     name.starts_with("COMPOSE_")

@@ -26,6 +26,8 @@ pub(crate) struct Recording {
     pub(crate) variables: BTreeMap<String, String>,
     /// The content of each file, or its [`error_number`].
     pub(crate) files: BTreeMap<PathBuf, Result<Vec<u8>, i32>>,
+    /// The plain text of those that are encrypted, or why it is not known.
+    pub(crate) decrypted: BTreeMap<PathBuf, Result<Vec<u8>, String>>,
     pub(crate) kinds: BTreeMap<PathBuf, PathKind>,
     /// The git commit of the project that the command deploys.
     pub(crate) commit: Option<String>,

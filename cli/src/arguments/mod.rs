@@ -6,6 +6,7 @@ pub(crate) mod builder;
 pub(crate) mod compose;
 pub(crate) mod container;
 mod docker_options;
+pub(crate) mod follow;
 pub(crate) mod image;
 pub(crate) mod line;
 pub(crate) mod manifest;

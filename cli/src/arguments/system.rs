@@ -94,6 +94,10 @@ pub(crate) enum HostJob {
     /// Remove the images and the build cache that projects have not used for a week, or earlier if
     /// the disk is nearly full
     CleanUp,
+    /// Check the followed branches until the next full minute, and deploy their new commits
+    Follow,
+    /// Check the tags of images, and update the services whose pull_policy asks for that
+    Updates,
 }
 
 /// Remove unused data

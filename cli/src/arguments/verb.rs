@@ -5,6 +5,7 @@ use super::builder::BuilderCommand;
 use super::compose::project::Settings;
 use super::compose::{ComposeArgs, ComposeCommand};
 use super::container::ContainerCommand;
+use super::follow::{FollowCommand, OutdatedArgs};
 use super::image::ImageCommand;
 use super::image::store::SearchArgs;
 use super::line::{Command, Noun};
@@ -55,6 +56,7 @@ pub(crate) enum HostVerb {
     Alert(AlertCommand),
     Builder(BuilderCommand),
     Container(ContainerCommand),
+    Follow(FollowCommand),
     Image(ImageCommand),
     Manifest(ManifestCommand),
     Network(NetworkCommand),
@@ -64,6 +66,7 @@ pub(crate) enum HostVerb {
     Adopt(AdoptArgs),
     DockerSocket(DockerSocketArgs),
     Inspect(InspectArgs),
+    Outdated(OutdatedArgs),
     Requests(RequestsArgs),
     Site(SiteCommand),
     Search(SearchArgs),
@@ -104,6 +107,7 @@ impl HostVerb {
             HostVerb::Alert(verb) => verb.reach(),
             HostVerb::Builder(verb) => verb.reach(),
             HostVerb::Container(verb) => verb.reach(),
+            HostVerb::Follow(verb) => verb.reach(),
             HostVerb::Image(verb) => verb.reach(),
             HostVerb::Manifest(verb) => verb.reach(),
             HostVerb::Network(verb) => verb.reach(),
@@ -113,6 +117,7 @@ impl HostVerb {
             HostVerb::Adopt(args) => args.reach(),
             HostVerb::DockerSocket(args) => args.reach(),
             HostVerb::Inspect(args) => args.reach(),
+            HostVerb::Outdated(args) => args.reach(),
             HostVerb::Requests(args) => args.reach(),
             HostVerb::Site(verb) => verb.reach(),
             HostVerb::Search(args) => args.reach(),
@@ -184,6 +189,7 @@ impl From<Command> for Verb {
             Command::Alert(Noun { verb }) => Verb::Host(HostVerb::Alert(verb)),
             Command::Builder(Noun { verb }) => Verb::Host(HostVerb::Builder(verb)),
             Command::Container(Noun { verb }) => Verb::Host(HostVerb::Container(verb)),
+            Command::Follow(Noun { verb }) => Verb::Host(HostVerb::Follow(verb)),
             Command::Image(Noun { verb }) => Verb::Host(HostVerb::Image(verb)),
             Command::Manifest(Noun { verb }) => Verb::Host(HostVerb::Manifest(verb)),
             Command::Network(Noun { verb }) => Verb::Host(HostVerb::Network(verb)),
@@ -192,6 +198,7 @@ impl From<Command> for Verb {
             Command::Adopt(args) => Verb::Host(HostVerb::Adopt(args)),
             Command::DockerSocket(args) => Verb::Host(HostVerb::DockerSocket(args)),
             Command::Inspect(args) => Verb::Host(HostVerb::Inspect(args)),
+            Command::Outdated(args) => Verb::Host(HostVerb::Outdated(args)),
             Command::Requests(args) => Verb::Host(HostVerb::Requests(args)),
             Command::Site(Noun { verb }) => Verb::Host(HostVerb::Site(verb)),
             Command::Search(args) => Verb::Host(HostVerb::Search(args)),

@@ -23,6 +23,8 @@ pub(crate) mod docker_socket;
 #[cfg(target_os = "linux")]
 pub(crate) mod events;
 #[cfg(target_os = "linux")]
+pub(crate) mod follow;
+#[cfg(target_os = "linux")]
 pub(crate) mod image;
 #[cfg(target_os = "linux")]
 pub(crate) mod inspect;
@@ -39,6 +41,8 @@ pub(crate) mod manifest;
 #[cfg(target_os = "linux")]
 pub(crate) mod network;
 pub(crate) mod node;
+#[cfg(target_os = "linux")]
+pub(crate) mod outdated;
 #[cfg(target_os = "linux")]
 pub(crate) mod requests;
 pub(crate) mod secret;
@@ -92,6 +96,7 @@ fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
         HostVerb::Alert(verb) => alert::perform(verb, invocation),
         HostVerb::Builder(verb) => builder::perform(verb, invocation),
         HostVerb::Container(verb) => container::perform(verb, invocation),
+        HostVerb::Follow(verb) => follow::perform(verb, invocation),
         HostVerb::Image(verb) => image::perform(verb, invocation),
         HostVerb::Manifest(verb) => manifest::perform(verb, invocation),
         HostVerb::Network(verb) => network::perform(verb, invocation),
@@ -103,6 +108,7 @@ fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
         HostVerb::Adopt(args) => adopt::adopt(&args, invocation),
         HostVerb::DockerSocket(args) => docker_socket::serve(args, invocation),
         HostVerb::Inspect(args) => inspect::inspect(args, invocation),
+        HostVerb::Outdated(args) => outdated::outdated(&args, invocation),
         HostVerb::Requests(args) => requests::requests(&args, invocation),
         HostVerb::Site(verb) => site::perform(verb, invocation),
         HostVerb::Search(args) => image::search::search(&args, invocation),

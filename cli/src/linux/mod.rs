@@ -1,5 +1,6 @@
 //! The complete `minictl`, which can also act on the host where it runs.
 
+mod deploy_commit;
 mod host;
 
 use std::process::ExitCode;
@@ -18,12 +19,16 @@ pub fn main() -> ExitCode {
 }
 
 fn perform(line: CommandLine) -> Outcome {
-    let Command::Internal(Noun {
-        verb: InternalCommand::Forwarded(args),
-    }) = &line.command
-    else {
-        return dispatch::typed_here(line, Some(&Linux));
+    let args = match &line.command {
+        Command::Internal(Noun {
+            verb: InternalCommand::Forwarded(args),
+        }) => args,
+        Command::Internal(Noun {
+            verb: InternalCommand::DeployCommit,
+        }) => return deploy_commit::deploy(line.global),
+        _ => return dispatch::typed_here(line, Some(&Linux)),
     };
+
     let (caller, words) = args.receive()?;
     Ok(dispatch::run(words, |line| {
         console::debug_log::start(line.global.debug);

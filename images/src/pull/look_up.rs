@@ -16,6 +16,8 @@ pub struct RemoteImage {
     pub digest: Digest,
     /// The platforms that its index lists; empty if there is no index.
     pub platforms: Vec<Platform>,
+    /// The digests of the manifests that its index lists, without attestations; or else `digest`.
+    pub manifests: Vec<Digest>,
 }
 
 /// The manifest or index that a name refers to.
@@ -41,6 +43,21 @@ pub fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteIma
     describe(reference, options).map(|descriptor| descriptor.image)
 }
 
+/// Returns the digest that a tag refers to. It asks with `HEAD`, which Docker Hub doesn't count as
+/// a pull, and uses `GET` only if that gives no digest.
+///
+/// # Errors
+/// As [`look_up`].
+pub fn current_digest(reference: &Reference, options: &PullOptions) -> Result<Digest> {
+    let credentials = credentials(reference, &options.credentials)?;
+    let client = Client::new(reference, options, &credentials)?;
+
+    match block_on(client.head(reference.tag().unwrap_or("latest")))? {
+        Some(digest) => Ok(digest),
+        None => Ok(block_on(client.manifest_of(reference))??.digest),
+    }
+}
+
 /// Looks up an image like [`look_up`], but also returns the media type and the size of the
 /// manifest.
 pub fn describe(reference: &Reference, options: &PullOptions) -> Result<RemoteDescriptor> {
@@ -52,12 +69,17 @@ pub fn describe(reference: &Reference, options: &PullOptions) -> Result<RemoteDe
         object: format!("manifest of {reference} from {}", fetched.host),
         reason: reason.to_string(),
     })?;
+    let (platforms, manifests) = match document {
+        Document::Index(entries) => {
+            let manifests = entries.iter().map(|entry| entry.digest.clone());
+            (platforms(&entries), manifests.collect())
+        }
+        Document::Manifest(_) => (Vec::new(), vec![fetched.digest.clone()]),
+    };
     let image = RemoteImage {
         digest: fetched.digest,
-        platforms: match document {
-            Document::Index(entries) => platforms(&entries),
-            Document::Manifest(_) => Vec::new(),
-        },
+        platforms,
+        manifests,
     };
     Ok(RemoteDescriptor {
         image,

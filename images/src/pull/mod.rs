@@ -22,7 +22,7 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 use layer::{LayerDownloads, POLL, StagedLayer};
 use layer_progress::LayerProgress;
-pub use look_up::{RemoteDescriptor, RemoteImage, describe, look_up};
+pub use look_up::{RemoteDescriptor, RemoteImage, current_digest, describe, look_up};
 use resolve::{Resolved, Resolver};
 
 use crate::auth::Credentials;

@@ -74,6 +74,7 @@ fn proto_files_and_model_say_the_same() {
     let pool = DescriptorPool::from_file_descriptor_set(files).expect("descriptors");
     check::<model::Reason>(&pool, "Reason");
     check::<model::Alerting>(&pool, "Alerting");
+    check::<model::Following>(&pool, "Following");
     check::<model::Cluster>(&pool, "Cluster");
     check::<model::Node>(&pool, "Node");
     check::<model::Task>(&pool, "Task");

@@ -99,6 +99,9 @@ requests! {
     list_problems(v1::ListProblemsRequest) -> v1::ProblemList;
     get_alerting(v1::GetAlertingRequest) -> model::Alerting;
     update_alerting(model::Alerting) -> v1::UpdateAlertingReply;
+    get_following(v1::GetFollowingRequest) -> model::Following;
+    update_following(model::Following) -> v1::UpdateFollowingReply;
+    update_images(v1::UpdateImagesRequest) -> v1::DeployStackReply;
     backup(v1::BackupRequest) -> Streaming<v1::BackupChunk>;
     logs(v1::LogsRequest) -> Streaming<v1::LogsReply>;
 }

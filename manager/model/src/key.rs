@@ -34,6 +34,21 @@ pub struct DeployKey {
     pub quotas: BTreeMap<String, u64>,
 }
 
+/// How the names of the keys of followed branches begin.
+const FOLLOWER_PREFIX: &str = "follower.";
+
+impl DeployKey {
+    /// Returns the name of the key with which a followed branch is deployed to a stack.
+    pub fn name_for_follower(stack: &str) -> String {
+        format!("{FOLLOWER_PREFIX}{stack}")
+    }
+
+    /// Whether it is the key of a followed branch.
+    pub fn is_of_follower(&self) -> bool {
+        self.name.starts_with(FOLLOWER_PREFIX)
+    }
+}
+
 /// Something of which a stack with a deploy key may only have so much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resource {

@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod config;
 pub mod container;
 pub mod endpoint;
+pub mod following;
 pub mod gate;
 mod hosts;
 pub mod http;
@@ -53,6 +54,7 @@ pub use container::{
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointRole, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
 };
+pub use following::Following;
 pub use gate::{GateWait, Latch};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
 pub use http::{HttpRules, ResponseCounts};

@@ -43,7 +43,8 @@
 //! # `minictl stack up`
 //!
 //! ```text
-//! minictl ── compose       files to one StackSpec: merged, variables filled in, checked; warnings and errors with line and column
+//! minictl ── compose       files to one StackSpec: merged, variables filled in, checked; warnings
+//! and errors with line and column
 //!    │  ├──── engine       asks the registries for the digest of each image, so that every node runs the same
 //!    │  └──── socket       gate, forward, services, proposer, consensus, store: as above
 //!    ▼
@@ -121,6 +122,7 @@ pub mod data;
 mod drain;
 pub mod endpoints;
 pub mod exposure;
+pub mod following;
 pub mod gate;
 pub mod images;
 pub mod keys;

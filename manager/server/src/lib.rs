@@ -17,7 +17,8 @@
 //! # `minictl node update --label-add disk=ssd node4`
 //!
 //! ```text
-//! minictl ── socket ── minid node2 ── access      who asks, and may they?          a person on this socket: yes
+//! minictl ── socket ── minid node2 ── access      who asks, and may they?          a person on
+//! this socket: yes
 //!    same request ID       │
 //!    until answered,       ├────────── forward    does this manager lead?          no: forward to the leader, in the caller's name
 //!    at most 15 s          ▼

@@ -208,10 +208,13 @@ impl StateMachine for Machine {
         let mut replies = Vec::with_capacity(batch.transactions.len());
         for transaction in batch.transactions {
             let mut applied = self.state.apply(transaction);
-            // Nobody follows the state of alerts, and its old versions would stay in memory.
-            applied
-                .events
-                .retain(|event| !matches!(event.object, EventObject::Alerting(_)));
+            // Nobody watches these two, and their old versions would stay in memory.
+            applied.events.retain(|event| {
+                !matches!(
+                    event.object,
+                    EventObject::Alerting(_) | EventObject::Following(_)
+                )
+            });
             replies.push(applied.reply);
             if !applied.events.is_empty() {
                 self.new_events.push((at.index, applied.events));

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use model::{
-    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Network, Node, Revision,
-    Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume, VolumeOperation,
+    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Network, Node,
+    Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume, VolumeOperation,
 };
 
 /// The kind of an event.
@@ -42,6 +42,8 @@ pub enum EventObject {
     Cluster(Arc<Cluster>),
     /// The settings and state of alerts.
     Alerting(Arc<Alerting>),
+    /// The followed branches and tags.
+    Following(Arc<Following>),
     /// A node.
     Node(Arc<Node>),
     /// A task.
@@ -87,6 +89,7 @@ macro_rules! event_objects {
 event_objects!(
     Cluster,
     Alerting,
+    Following,
     Node,
     Task,
     Config,

@@ -1,8 +1,8 @@
 //! The trait for objects in tables.
 
 use model::{
-    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Meta, Network, Node, Revision,
-    Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Meta, Network, Node,
+    Revision, Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// The index by owner: the service of tasks, revisions and claims, the stack of services and other
@@ -171,3 +171,4 @@ stored!(
 );
 stored!(VolumeOperation, 14, "operation");
 stored!(SiteCertificate, 15, "certificate");
+stored!(Following, 16, "list of followed branches");

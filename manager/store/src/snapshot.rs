@@ -97,7 +97,8 @@ impl State {
             .chain(objects(&self.claims))
             .chain(objects(&self.volumes))
             .chain(objects(&self.operations))
-            .chain(objects(&self.certificates));
+            .chain(objects(&self.certificates))
+            .chain(objects(&self.following));
         let answers = self.requests.clone();
         let requests = self.request_order.into_iter().filter_map(move |id| {
             let reply = answers.get(&id)?.clone();
@@ -156,6 +157,7 @@ impl State {
         match object {
             Kind::Cluster(cluster) => drop(self.clusters.put(cluster)),
             Kind::Alerting(alerting) => drop(self.alerting.put(alerting)),
+            Kind::Following(following) => drop(self.following.put(following)),
             Kind::Node(node) => drop(self.nodes.put(*node)),
             Kind::Task(task) => drop(self.tasks.put(task)),
             Kind::Config(config) => drop(self.configs.put(config)),

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 use model::{
-    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Network, Node,
-    Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume, VolumeOperation,
+    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Following,
+    Network, Node, Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume,
+    VolumeOperation,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
@@ -25,6 +26,7 @@ pub struct State {
     pub(crate) term: u64,
     pub(crate) clusters: Table<Cluster>,
     pub(crate) alerting: Table<Alerting>,
+    pub(crate) following: Table<Following>,
     pub(crate) nodes: Table<Node>,
     pub(crate) tasks: Table<Task>,
     pub(crate) configs: Table<Config>,
@@ -74,6 +76,11 @@ impl State {
     /// The settings and state of alerts, if they were ever set up.
     pub fn alerting(&self) -> Option<&Arc<Alerting>> {
         self.alerting.iter().next()
+    }
+
+    /// The followed branches and tags, if there ever were any.
+    pub fn following(&self) -> Option<&Arc<Following>> {
+        self.following.iter().next()
     }
 
     /// The nodes.
@@ -337,6 +344,7 @@ impl State {
                 create(&mut self.clusters, cluster, version, at)
             }
             Kind::Alerting(alerting) => create(&mut self.alerting, alerting, version, at),
+            Kind::Following(following) => create(&mut self.following, following, version, at),
             Kind::Node(node) => create(&mut self.nodes, *node, version, at),
             Kind::Task(task) => create(&mut self.tasks, task, version, at),
             Kind::Config(config) => create(&mut self.configs, config, version, at),
@@ -367,6 +375,7 @@ impl State {
         match object {
             Kind::Cluster(cluster) => update(&mut self.clusters, cluster, version, at),
             Kind::Alerting(alerting) => update(&mut self.alerting, alerting, version, at),
+            Kind::Following(following) => update(&mut self.following, following, version, at),
             Kind::Node(node) => update(&mut self.nodes, *node, version, at),
             Kind::Task(task) => update(&mut self.tasks, task, version, at),
             Kind::Config(config) => update(&mut self.configs, config, version, at),

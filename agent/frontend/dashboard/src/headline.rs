@@ -49,8 +49,11 @@ impl Headline {
             cluster_parts(objects, now)
         };
         let problems = list.clone().filter(|problem| problem.needs_action());
-        let notices =
-            list.filter(|problem| matches!(problem.kind, Kind::RolledBack | Kind::Incident));
+        // Outdated images may be many, and must not crowd out what has just happened.
+        let events = list
+            .clone()
+            .filter(|problem| matches!(problem.kind, Kind::RolledBack | Kind::Incident));
+        let notices = events.chain(list.filter(|problem| problem.kind == Kind::Outdated));
         let entry = |problem| Entry::of(objects, problem);
         Headline {
             text: parts.join(" · "),

@@ -41,6 +41,14 @@ pub(crate) fn resolve(
         _ => {}
     }
 
+    if let Some(tenant) = &request.tenant
+        && let Some(registry) = tenant.forbidden_registry(&name.reference)
+    {
+        return Err(Error::Invalid(format!(
+            "{registry} is an address of this host; follow the branch with `--allow registry={registry}`"
+        )));
+    }
+
     match engine.images().get(&name.reference) {
         Ok(image) if !request.pull && request.tenant.is_none() => {
             let local = open(engine, lease, &image)?;

@@ -9,6 +9,7 @@ use images::{Digest, Layout, LayoutDirectory};
 use spec::limit::Ulimit;
 use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
+use spec::tenant::Tenant;
 
 use crate::built::BuiltImages;
 use crate::client::Client;
@@ -66,17 +67,17 @@ pub struct Request {
     pub allow_host_network: bool,
     /// The Dockerfile may use `RUN --security=insecure`.
     pub allow_privileged: bool,
-    /// The name of a party that has no rights on this host, if the build is theirs. It then shares
+    /// A party that has no rights on this host, if the build is theirs. It then shares
     /// no cache with others, gets its base images from their registries, and can't make this host
     /// download anything else.
-    pub tenant: Option<String>,
+    pub tenant: Option<Tenant>,
 }
 
 impl Request {
     /// Returns a key of the cache that only builds of the same tenant have.
     pub(crate) fn scoped(&self, key: Digest) -> Digest {
         match &self.tenant {
-            Some(tenant) => crate::cache::key(&(tenant, key)),
+            Some(tenant) => crate::cache::key(&(&tenant.name, key)),
             None => key,
         }
     }

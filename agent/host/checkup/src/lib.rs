@@ -9,6 +9,7 @@ mod container;
 mod daemon;
 mod details;
 mod findings;
+mod following;
 #[cfg(test)]
 mod sample;
 mod setup;
@@ -21,6 +22,7 @@ use engine::Engine;
 pub use container::of_containers;
 pub use daemon::{Daemon, is_node};
 pub use details::details;
+pub use following::{branch_check_file, following_file, read_following};
 pub use system::of_system;
 pub use webhook::alert_files;
 

@@ -4,10 +4,10 @@ use diagnosis::{Advice, Kind, Problem, Subject};
 use engine::{Container, Disk, Engine, Error, MountKind};
 use sys::error::chain;
 
-use crate::{findings, setup, unchecked, webhook};
+use crate::{findings, following, setup, unchecked, webhook};
 
-/// Checks the host's disk, memory, networks, backups, logs, sites, records, history, setup and
-/// alerts.
+/// Checks the host's disk, memory, networks, backups, logs, sites, records, history, setup,
+/// followed branches and alerts.
 pub fn of_system(engine: &Engine) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut add = |found: engine::Result<Vec<Problem>>| match found {
@@ -29,6 +29,7 @@ pub fn of_system(engine: &Engine) -> Vec<Problem> {
     add(records(engine));
     problems.extend(findings::check(engine, &containers));
     problems.extend(setup::check(engine.config(), &containers));
+    problems.extend(following::check(engine.config(), &containers));
     problems.extend(webhook::check(engine.config()));
     problems
 }

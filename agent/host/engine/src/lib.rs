@@ -208,10 +208,11 @@ pub use images::layer::expand_xz_or_bzip2;
 pub use images::store::{BlobStatus, Ingest, StoreError};
 pub use images::{
     Change, ChangeKind, CredentialLocation, CredentialProvider, CredentialSource, Credentials,
-    Damage, Digest, DiskUsage, GcKind, Image, ImageSummary, KeepReason, LayerPatch, LayerState, ListEntry,
-    Loaded, ManifestList, Peers, Platform, Progress, PullEvent, PullOptions, PushEvent, Pushed,
-    Reference, RemoteImage, Removed, RepairAction, Repository, StoredObject, UploadState,
-    check_credentials, choose_base, credentials, current_digest, look_up, registry_of, remote_manifest, search,
+    Damage, Digest, DiskUsage, GcKind, Image, ImageSummary, KeepReason, LayerPatch, LayerState,
+    ListEntry, Loaded, ManifestList, NoProgress, Peers, Platform, Progress, PullEvent, PullOptions,
+    PushEvent, Pushed, Reference, RemoteImage, Removed, RepairAction, Repository, StoredObject,
+    UploadState, check_credentials, choose_base, credentials, current_digest, look_up, registry_of,
+    remote_manifest, search,
 };
 pub use isolation::apparmor::apparmor_problem;
 pub use network::resolver::TTL as NAME_TTL_SECONDS;

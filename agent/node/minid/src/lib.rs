@@ -21,6 +21,7 @@ mod description;
 mod docker_socket;
 mod error;
 mod files;
+mod following;
 mod gossip_task;
 mod host;
 mod host_state;
@@ -130,6 +131,7 @@ async fn run(options: Options) -> Result<()> {
     recorder::start(work::config(daemon.options())).map_err(Error::io("start", "the recorder"))?;
     tokio::spawn(metrics.serve(daemon.clone()));
     tokio::spawn(alerts::check_while_leading(daemon.clone()));
+    tokio::spawn(following::check_while_leading(daemon.clone()));
     let serving = tokio::spawn(socket.serve(daemon.clone(), ui));
     work::keep_networks_repaired(daemon.options())
         .map_err(Error::io("start", "the repair of networks"))?;

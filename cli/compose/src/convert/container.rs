@@ -230,9 +230,12 @@ fn log_driver(view: &View<'_>) -> Result<Option<LogDriver>> {
 
 fn pull(view: &View<'_>) -> Result<String> {
     let text = view.text()?;
-    let periodic = ["daily", "weekly", "refresh"].contains(&text) || text.starts_with("every_");
-    if periodic {
-        view.warn("the image is pulled whenever a task is created, as with `always`");
+    let interval = spec::mode::update_interval(text).map_err(|why| view.fault(why))?;
+    if interval.is_some() {
+        return Ok(text.to_owned());
+    }
+    if text == "refresh" {
+        view.warn("means `always` here; for automatic updates, use one such as `every_12h`");
         return Ok("always".to_owned());
     }
     if text == "build" {

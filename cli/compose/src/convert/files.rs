@@ -16,6 +16,7 @@ use super::names::full;
 use crate::environment::unreadable_file;
 use crate::error::Result;
 use crate::file_system::PathKind;
+use crate::file_system::PlainFile;
 use crate::host::{BuildSecret, Project};
 use crate::view::{ValueLocation, View};
 
@@ -196,6 +197,7 @@ impl<'a> Files<'a> {
             self.kind.largest()
         };
         let definition = self.definition(view, short)?;
+        let mut is_decrypted = false;
         let data = match &definition.content {
             Content::External if view.on_host() => {
                 return Err(view.fault(format!(
@@ -227,7 +229,7 @@ impl<'a> Files<'a> {
             Content::File(path, location) => {
                 let path = Path::new(path);
                 let named = Some((location.at, &location.path));
-                let data = match view.notes.file_system.read(path) {
+                let file = match self.read_file(view, path) {
                     Err(error)
                         if error.kind() == ErrorKind::NotFound && view.notes.only_printed =>
                     {
@@ -236,10 +238,12 @@ impl<'a> Files<'a> {
                             path.display()
                         );
                         view.notes.warn(location.at, &location.path, why);
-                        Vec::new()
+                        PlainFile::default()
                     }
                     read => read.map_err(|error| unreadable_file(path, named, error))?,
                 };
+                is_decrypted = file.is_decrypted;
+                let data = file.content;
                 if data.len() > largest {
                     return Err(location.fault(format!(
                         "{} is too large for a {noun}: the maximum is {} KiB",
@@ -269,14 +273,28 @@ impl<'a> Files<'a> {
         let mut labels = definition.labels.clone();
         if view.on_host() {
             labels.remove(Project::FILE_LABEL);
+            // A container can't mount the encrypted file itself.
             labels.extend(
                 definition
                     .path(view)
+                    .filter(|_| !is_decrypted)
                     .map(|path| (Project::FILE_LABEL.to_owned(), path.to_owned())),
             );
         }
         self.made.insert(name.clone(), StoredFile { labels, data });
         Ok(name)
+    }
+
+    /// Only secrets are decrypted, because anybody who may inspect a stack can read its configs.
+    fn read_file(&self, view: &View<'_>, path: &Path) -> std::io::Result<PlainFile> {
+        let files = &view.notes.file_system;
+        match self.kind {
+            Kind::Secret => files.read_plain(path),
+            Kind::Config => Ok(PlainFile {
+                content: files.read(path)?,
+                is_decrypted: false,
+            }),
+        }
     }
 
     pub(super) fn secrets(self) -> Vec<SecretSpec> {

@@ -91,7 +91,6 @@ configs:
 # unsupported.yml:16:30: services.web.configs[0].mode: is read as a decimal number (mode 0670); write 0440 for octal
 # unsupported.yml:17:5: services.web.blkio_config: disk I/O limits are not supported
 # unsupported.yml:23:21: services.db.environment[0]: MISSING is not set; using an empty string; write `${MISSING:-}` to allow that, or `$$` for a dollar sign
-# unsupported.yml:26:18: services.db.pull_policy: the image is pulled whenever a task is created, as with `always`
 # unsupported.yml:27:15: services.db.platform: nodes are chosen by linux/arm; the variant v7 is ignored
 # unsupported.yml:31:7: services.job.depends_on.once: `once` must complete first, so it is restarted only on failure; set `restart: on-failure` there to make this explicit
 # unsupported.yml:33:7: services.job.depends_on.web: `web` has no `healthcheck` in this file: its image must have one

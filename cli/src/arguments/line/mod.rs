@@ -10,6 +10,7 @@ use super::builder::BuilderCommand;
 use super::compose::ComposeArgs;
 use super::compose::lifecycle::{TopLevelDown, TopLevelUp};
 use super::container::{ContainerCommand, access, information, lifecycle};
+use super::follow::{FollowCommand, OutdatedArgs};
 use super::image::build::BuildArgs;
 use super::image::{ImageCommand, store};
 use super::manifest::ManifestCommand;
@@ -43,6 +44,8 @@ Everyday commands:
   up          Create or update the application of a compose file, on one host or in a cluster
   down        Stop and remove it
   compose     Manage it: ps, logs, exec, run, restart, plan, rollback and more
+  follow      Deploy each new commit of a Git branch
+  outdated    List the services whose tag refers to a newer image
   ps          List containers
   logs        Show the logs of a container
   exec        Run a command in a running container
@@ -185,6 +188,8 @@ pub(crate) enum Command {
     Up(Box<TopLevelUp>),
     Down(TopLevelDown),
     Compose(Box<ComposeArgs>),
+    Follow(Noun<FollowCommand>),
+    Outdated(OutdatedArgs),
     Run(Box<lifecycle::RunArgs>),
     Create(Box<lifecycle::CreateArgs>),
     Start(lifecycle::StartArgs),

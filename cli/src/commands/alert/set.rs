@@ -1,13 +1,11 @@
 //! `minictl alert set`.
 
-use std::process::Command;
-
 use alerts::{SecretUrl, Settings, Store};
 use console::warn;
-use sys::debug_log::Logged;
 
 use super::scope::host_store;
 use crate::arguments::alert::{Format, SetArgs};
+use crate::commands::system::timer::has_timer;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -69,16 +67,4 @@ fn read_url(option: &str, value: &str, invocation: &Invocation) -> Result<Secret
     };
     SecretUrl::parse(&text)
         .ok_or_else(|| format!("{option} needs a URL that begins with https:// or http://").into())
-}
-
-/// Whether the system's timer is known to check this data root.
-fn has_timer(invocation: &Invocation) -> Result<bool, Failure> {
-    let is_default = invocation.config()?.data_root == engine::Config::defaults()?.data_root;
-    let answer = Command::new("systemctl")
-        .args(["is-active", "mini-jobs.timer"])
-        .logged()
-        .output();
-    Ok(is_default
-        && !engine::rootless::is_rootless()
-        && answer.is_ok_and(|answer| answer.status.success()))
 }

@@ -53,6 +53,7 @@ use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use application::{Application, IfMissing};
 use source::ProjectSource;
+pub(crate) use source::report;
 
 impl ComposeCommand {
     /// Whether it follows `--dry-run`, or changes nothing anyway.

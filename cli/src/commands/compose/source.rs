@@ -281,7 +281,7 @@ impl OpenProject {
 }
 
 /// Prints an event of a project to standard error.
-pub(super) fn report(event: Event<'_>) {
+pub(crate) fn report(event: Event<'_>) {
     match event {
         Event::Progress { kind, name, text } => match Settings::current().progress {
             Progress::Quiet => {}

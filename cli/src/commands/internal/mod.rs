@@ -1,6 +1,7 @@
 //! What our own processes and the making of packages call, never a person.
 
 mod backup;
+mod check_branch;
 mod cleanup;
 mod dial_stdio;
 mod finish;
@@ -20,12 +21,18 @@ mod uplink;
 
 use clap::Subcommand;
 
+use crate::commands::follow;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 /// `minictl internal ...`
 #[derive(Debug, Subcommand)]
 pub(crate) enum InternalCommand {
+    CheckBranch(check_branch::Args),
+    /// Check the tags of the cluster's services that are named on standard input
+    CheckTags,
+    /// Deploy the commit that is described on standard input
+    DeployCommit,
     Cleanup(cleanup::Args),
     Finish(finish::Args),
     Heal(heal::Args),
@@ -50,6 +57,8 @@ pub(crate) enum InternalCommand {
 
 pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outcome {
     match command {
+        InternalCommand::CheckBranch(args) => check_branch::check(&args, invocation),
+        InternalCommand::CheckTags => follow::tags::check_cluster(invocation),
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, invocation),
         InternalCommand::Backup(_) => backup::work(),
         InternalCommand::GuardPause(args) => guard_pause::guard(&args, invocation),
@@ -69,8 +78,8 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
             remote::relay()?;
             Ok(0)
         }
-        InternalCommand::Forwarded(_) => {
-            unreachable!("it is replaced by the command of the caller")
+        InternalCommand::Forwarded(_) | InternalCommand::DeployCommit => {
+            unreachable!("it is replaced by the command that it carries")
         }
         InternalCommand::Manual(args) => manual::manual(&args),
         InternalCommand::LabHost(args) => crate::commands::lab::host::hold(args),

@@ -1,6 +1,9 @@
 //! `minictl key create`.
 
+use std::time::Duration;
+
 use api::v1::CreateKeyRequest;
+use client::Client;
 use console::warn;
 use identity::{Credential, DeployCredential, IdentityError, NodeKey, TrustBundle};
 use model::DeployKey;
@@ -46,28 +49,42 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
-    let failed = |error: IdentityError| Failure::of(&error);
-    let private = NodeKey::generate().map_err(failed)?;
-    let request = CreateKeyRequest {
-        key: Some(DeployKey {
-            name: args.name,
-            stack: args.stack,
-            read_only: args.read_only,
-            allowances: args.allow,
-            quotas: args.quota.into_iter().collect(),
-            ..DeployKey::default()
-        }),
-        life_s: args.expires.0.as_secs(),
-        request_pem: private.request_pem().map_err(failed)?,
+    let key = DeployKey {
+        name: args.name,
+        stack: args.stack,
+        read_only: args.read_only,
+        allowances: args.allow,
+        quotas: args.quota.into_iter().collect(),
+        ..DeployKey::default()
     };
-    let reply = invocation.client()?.create_key(request)?;
-    if !reply.missing.is_empty() && !args.read_only {
+    let (credential, missing) = issue(&invocation.client()?, key, args.expires.0)?;
+
+    if !missing.is_empty() && !args.read_only {
         warn(&format!(
             "this key can't deploy the stack as it runs now; that needs --allow {}",
-            reply.missing.join(" --allow ")
+            missing.join(" --allow ")
         ));
     }
-    let key = DeployCredential {
+    print(&format!("{}\n", credential.encode()))?;
+    Ok(0)
+}
+
+/// Creates a key that lasts for `life`. Also returns the allowances that it lacks to deploy its
+/// stack as that runs now.
+pub(crate) fn issue(
+    client: &Client,
+    key: DeployKey,
+    life: Duration,
+) -> Result<(DeployCredential, Vec<String>), Failure> {
+    let failed = |error: IdentityError| Failure::of(&error);
+    let private = NodeKey::generate().map_err(failed)?;
+    let reply = client.create_key(CreateKeyRequest {
+        key: Some(key),
+        life_s: life.as_secs(),
+        request_pem: private.request_pem().map_err(failed)?,
+    })?;
+
+    let credential = DeployCredential {
         managers: reply.manager_addresses,
         credential: Credential {
             key_pem: private.pem(),
@@ -75,11 +92,11 @@ pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
             bundle: TrustBundle::from_pem(&reply.roots_pem).map_err(failed)?,
         },
     };
-    print(&format!("{}\n", key.encode()))?;
-    Ok(0)
+    Ok((credential, reply.missing))
 }
 
-fn quota(text: &str) -> Result<(String, u64), Failure> {
+/// Reads the value of `--quota`.
+pub(crate) fn quota(text: &str) -> Result<(String, u64), Failure> {
     let (name, amount) = text.split_once('=').unwrap_or((text, ""));
     let resource = Resource::named(name).ok_or_else(|| {
         let names = Resource::ALL.map(Resource::name).join(", ");

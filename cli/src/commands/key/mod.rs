@@ -1,6 +1,6 @@
 //! `minictl key ...`: one file per verb.
 
-mod create;
+pub(crate) mod create;
 mod ls;
 mod rm;
 

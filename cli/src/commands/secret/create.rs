@@ -12,6 +12,8 @@ use crate::stored_file::read_file;
 use crate::terminal::prompt::hidden;
 
 const LARGEST: u64 = SecretSpec::MAX_BYTES as u64;
+/// So much of a file is read. With SOPS, it is larger than the secret that it holds.
+const LARGEST_ENCRYPTED: u64 = 16 * LARGEST;
 
 /// Create a secret from a file or standard input
 #[derive(Debug, clap::Args)]
@@ -57,10 +59,14 @@ pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
     Ok(0)
 }
 
-/// Reads the secret, at most a little more than the allowed size. Asks for it on a terminal.
+/// Reads the secret, and decrypts it if it is encrypted. Asks for it on a terminal.
 fn read(args: &Args) -> Result<Vec<u8>, Failure> {
     if args.file == "-" && stdin().is_terminal() {
         return Ok(hidden(&format!("Secret {}: ", args.name))?.into_bytes());
     }
-    read_file(&args.file, LARGEST + 1)
+
+    let content = read_file(&args.file, LARGEST_ENCRYPTED)?;
+    let decrypted = remote::sops::decrypt(args.file.as_ref(), &content, remote::sops::Keys::OfUser)
+        .map_err(|error| format!("read {}: {error}", args.file))?;
+    Ok(decrypted.unwrap_or(content))
 }

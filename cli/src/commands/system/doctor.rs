@@ -106,7 +106,7 @@ fn is_of_general_interest(notice: &Problem) -> bool {
     notice.subject.id().is_none()
         || matches!(
             notice.kind,
-            Kind::RolledBack | Kind::Incident | Kind::Starting
+            Kind::RolledBack | Kind::Outdated | Kind::Incident | Kind::Starting
         )
 }
 

@@ -10,6 +10,7 @@ pub(crate) mod prune;
 mod shutdown;
 pub(crate) mod start_containers;
 pub(crate) mod stop_containers;
+pub(crate) mod timer;
 pub(crate) mod version;
 
 use crate::arguments::system::SystemCommand;

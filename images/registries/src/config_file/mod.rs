@@ -338,7 +338,17 @@ fn credentials(entry: &Entry) -> Result<Credentials, String> {
     if entry.auth.is_empty() {
         return Ok(Credentials::Anonymous);
     }
-    let text = entry.auth.trim();
+
+    basic_credentials(&entry.auth)
+}
+
+/// Decodes the `auth` field of an entry; `None` if it is not `name:password` in base64.
+pub fn decode_auth(text: &str) -> Option<Credentials> {
+    basic_credentials(text).ok()
+}
+
+fn basic_credentials(text: &str) -> Result<Credentials, String> {
+    let text = text.trim();
     let pair = STANDARD
         .decode(text)
         .or_else(|_| STANDARD_NO_PAD.decode(text.trim_end_matches('=')))

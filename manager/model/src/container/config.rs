@@ -145,8 +145,17 @@ impl ContainerSpec {
     pub fn pull_policy(&self) -> Result<PullPolicy, ParseError> {
         match self.pull.as_str() {
             "" => Ok(PullPolicy::default()),
+            // An automatic update is a deployment, so tasks never pull another version themselves.
+            policy if spec::mode::update_interval(policy)?.is_some() => Ok(PullPolicy::Missing),
             policy => policy.parse(),
         }
+    }
+
+    /// Returns the time between two automatic updates; `None` if the service has not asked for
+    /// them.
+    pub fn update_interval(&self) -> Option<std::time::Duration> {
+        // A service with an invalid policy is refused.
+        spec::mode::update_interval(&self.pull).unwrap_or(None)
     }
 
     /// The limits that a service can have, with all others taken from `rest`.

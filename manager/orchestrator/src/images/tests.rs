@@ -284,3 +284,22 @@ fn an_unused_tag_expires_unless_it_is_the_newest_of_its_repository() {
         assert_eq!(ids(&state), expected, "{hours} {free_bytes:?}");
     }
 }
+
+#[test]
+fn a_patch_needs_a_base_that_both_nodes_have_and_may_read() {
+    fn base(state: &State, receiver: &str) -> Option<String> {
+        let node = |id| state.nodes().get(id).expect("a node");
+        patch_base(state, NEW, node("m1"), node(receiver))
+    }
+    let mut state = cluster();
+    deploy(&mut state, "w1", OLD, NEW, &[]);
+    deploy(&mut state, "w2", NEW, NEW, &[]);
+    assert_eq!(base(&state, "w1"), None);
+
+    // Only the tasks of `w1` give a right to the old image.
+    for worker in ["w1", "w2"] {
+        report(&mut state, worker, having(&[OLD]));
+    }
+    assert_eq!(base(&state, "w1").as_deref(), Some(OLD));
+    assert_eq!(base(&state, "w2"), None);
+}

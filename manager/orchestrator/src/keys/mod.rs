@@ -56,6 +56,9 @@ pub enum KeyError {
     /// The allowances that the key lacks, each with an object that needs it.
     #[error("this needs a deploy key that was created with:{}", lines(.0))]
     Missing(BTreeMap<String, String>),
+    /// The key of a followed branch lacks the allowances or quotas in these lines.
+    #[error("this needs more rights; type `minictl follow add` again, and add:{0}")]
+    FollowerLacks(String),
     /// A new key has a quota with this name, which no resource has.
     #[error("`{0}` is not a quota: use one of {names}", names = Resource::ALL.map(Resource::name).join(", "))]
     UnknownQuota(String),
@@ -116,12 +119,7 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
     }
     stack::check_name(view, &key.stack)?;
     stack::check_overlap(&key.stack, view.stacks().iter().map(|stack| &stack.name))?;
-    for allowance in &key.allowances {
-        match allowance.split_once('=') {
-            Some((kind, value)) if KINDS.contains(&kind) && !value.is_empty() => {}
-            _ => return Err(KeyError::Allowance(allowance.clone())),
-        }
-    }
+    check_allowances(&key.allowances)?;
     let mut served = missing_now(view, &key);
     served.retain(|allowance| match allowance.strip_prefix("host=") {
         Some(host) => !Owner::new(view, &key.stack).shares_host(host),
@@ -131,6 +129,17 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
     key.allowances.sort();
     key.allowances.dedup();
     Ok(key)
+}
+
+/// Fails unless all of these are allowances.
+pub fn check_allowances(allowances: &[String]) -> Result<(), KeyError> {
+    for allowance in allowances {
+        match allowance.split_once('=') {
+            Some((kind, value)) if KINDS.contains(&kind) && !value.is_empty() => {}
+            _ => return Err(KeyError::Allowance(allowance.clone())),
+        }
+    }
+    Ok(())
 }
 
 /// The key with this ID, unless it was revoked or has expired.
@@ -156,10 +165,20 @@ pub fn check_stack(key: &DeployKey, stack: &str, changes: bool) -> Result<(), Ke
 /// Checks whether a specification stays within what a key allows.
 pub fn check_spec(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), KeyError> {
     check_stack(key, &spec.name, false)?;
-    check_quotas(view, key, spec)?;
-    match missing(view, key, spec) {
+    let checked = check_quotas(view, key, spec).and_then(|()| match missing(view, key, spec) {
         missing if missing.is_empty() => Ok(()),
         missing => Err(KeyError::Missing(missing)),
+    });
+
+    // Nobody creates the key of a follower by hand.
+    match checked {
+        Err(KeyError::Missing(missing)) if key.is_of_follower() => {
+            Err(KeyError::FollowerLacks(lines(&missing)))
+        }
+        Err(KeyError::Quotas(exceeded, missing)) if key.is_of_follower() => Err(
+            KeyError::FollowerLacks(quota_lines(&exceeded) + &lines(&missing)),
+        ),
+        checked => checked,
     }
 }
 

@@ -4,7 +4,6 @@
 //! can reach beyond its stack. Text values are compared with lists of what is known to be harmless.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use model::http::{self, PLAIN_PORT, RouteOptions, TLS_PORT};
 use model::volume::BackupPolicy;
@@ -397,7 +396,7 @@ impl RequiredAllowances<'_> {
         } = spec;
 
         let image = repository(image);
-        if let Some(registry) = registry_on_node(&image) {
+        if let Some(registry) = spec::tenant::registry_on_node(&image) {
             self.add("registry", registry);
         }
         self.add_unless(self.stack.may_run(&image), "image", &image);
@@ -499,29 +498,6 @@ impl RequiredAllowances<'_> {
         );
         self.add_unless(sets_only(TMPFS_OPTIONS, tmpfs_options), "option", "tmpfs");
     }
-}
-
-/// Returns the registry of an image if that is an address of the node itself or of its link. Nodes
-/// speak plain HTTP to those, so the name of an image would be a request to any of their services.
-fn registry_on_node(image: &str) -> Option<&str> {
-    let (registry, _) = image.split_once('/')?;
-    let host = match registry.strip_prefix('[') {
-        Some(rest) => rest.split(']').next()?,
-        None => registry.split(':').next()?.trim_end_matches('.'),
-    };
-
-    let is_local = match host.parse().map(|address: IpAddr| address.to_canonical()) {
-        Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_link_local(),
-        Ok(IpAddr::V6(address)) => address.is_loopback() || address.is_unicast_link_local(),
-        // URLs have more ways to write an address, and all of these end in a number.
-        Err(_) => {
-            let last = host.rsplit('.').next()?;
-            let is_host = registry.contains(['.', ':']);
-            last == "localhost"
-                || (is_host && last.starts_with(|first: char| first.is_ascii_digit()))
-        }
-    };
-    is_local.then_some(registry)
 }
 
 fn source(file: &FileReference) -> &str {

@@ -194,11 +194,7 @@ impl<'a> Owner<'a> {
 /// The name of an image without its tag and digest, in its shortest spelling.
 pub(super) fn repository(image: &str) -> String {
     let image = image.trim().to_lowercase();
-    let name = image.split_once('@').map_or(&*image, |(name, _)| name);
-    let mut name = match name.rsplit_once(':') {
-        Some((name, tag)) if !tag.contains('/') => name,
-        _ => name,
-    };
+    let mut name = model::pinning::repository(&image);
     for implied in ["index.docker.io/", "docker.io/", "library/"] {
         // `docker.io/example.org/web` is not `example.org/web`.
         let names_no_host = |rest: &&str| {

@@ -26,6 +26,8 @@ pub(super) enum Origin<'a> {
     Asked,
     /// A person, who makes a stack of a project.
     Adopted(&'a data::Adoption),
+    /// The running services with newer images. Secrets and configs are only known by name.
+    Updated,
     /// An earlier deployment, of which secrets and configs are only known by name.
     Kept {
         /// Services that were added by later deployments, and are removed.
@@ -130,7 +132,7 @@ pub(super) fn run(
     }
 
     objects::networks(&mut draft, &spec)?;
-    let by_name = matches!(origin, Origin::Kept { .. });
+    let by_name = matches!(origin, Origin::Kept { .. } | Origin::Updated);
     objects::files::<Secret>(&mut draft, &spec.secrets, by_name)?;
     objects::files::<Config>(&mut draft, &spec.configs, by_name)?;
 
@@ -481,7 +483,7 @@ fn no_longer_named(
         .collect();
     let goes = |name: &str| match origin {
         _ if spec.prune => true,
-        Origin::Asked | Origin::Adopted(_) => false,
+        Origin::Asked | Origin::Adopted(_) | Origin::Updated => false,
         Origin::Kept { later, .. } => later.contains(name),
     };
     view.deployed_services_of(stack_id)

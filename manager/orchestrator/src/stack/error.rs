@@ -3,6 +3,9 @@
 /// Why a stack cannot be deployed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StackError {
+    /// An automatic update of the stack with this name has met another change.
+    #[error("stack {0} is being deployed, or has just changed")]
+    Busy(String),
     /// The stack has no name that can be one.
     #[error(
         "`{0}` is not a valid stack name: use letters, digits, `-` and `_`, and begin with a letter or a digit"

@@ -18,6 +18,7 @@ mod deploy;
 mod error;
 mod feasible;
 mod history;
+mod images;
 mod implicit;
 mod objects;
 mod outcome;
@@ -36,6 +37,7 @@ mod waves;
 
 pub use error::StackError;
 pub use history::{changes, running, summary};
+pub use images::{NewImage, update_images};
 pub use implicit::join;
 pub(crate) use objects::files_of;
 pub(crate) use outcome::abandon;

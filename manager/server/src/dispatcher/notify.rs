@@ -109,6 +109,7 @@ fn wake(manager: &Manager, event: &Event) {
         | EventObject::Deployment(_)
         | EventObject::ClusterImage(_)
         | EventObject::Alerting(_)
+        | EventObject::Following(_)
         | EventObject::DataClaim(_)
         | EventObject::SiteCertificate(_)
         | EventObject::Volume(_)

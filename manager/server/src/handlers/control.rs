@@ -10,8 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    alerting, certificates, cluster, configs, diagnose, events, images, keys, networks, nodes,
-    overview, periodic, secrets, services, stacks, tasks, volumes, watch,
+    alerting, certificates, cluster, configs, diagnose, events, following, images, keys, networks,
+    nodes, overview, periodic, secrets, services, stacks, tasks, volumes, watch,
 };
 use crate::backup::scheduled;
 use crate::leader::requests;
@@ -511,6 +511,30 @@ impl Service for Control {
     ) -> Answer<UpdateAlertingReply> {
         let id = request_id(&request)?;
         alerting::update(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn get_following(&self, _: Request<GetFollowingRequest>) -> Answer<model::Following> {
+        following::get(&self.0).await.map(Response::new)
+    }
+
+    async fn update_following(
+        &self,
+        request: Request<model::Following>,
+    ) -> Answer<UpdateFollowingReply> {
+        let id = request_id(&request)?;
+        following::update(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn update_images(
+        &self,
+        request: Request<UpdateImagesRequest>,
+    ) -> Answer<DeployStackReply> {
+        let id = request_id(&request)?;
+        stacks::update_images(&self.0, &id, request.into_inner())
             .await
             .map(Response::new)
     }

@@ -109,6 +109,7 @@ pub(super) fn status(error: KeyError) -> Status {
         KeyError::ReadOnly(_)
         | KeyError::OtherStack(_)
         | KeyError::Missing(_)
+        | KeyError::FollowerLacks(_)
         | KeyError::Quotas(..)
         | KeyError::Unlimited(..)
         | KeyError::LargeService(_) => Code::PermissionDenied,

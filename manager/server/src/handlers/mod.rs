@@ -12,6 +12,7 @@ pub(crate) mod diagnose;
 mod dispatcher;
 pub(crate) mod events;
 pub(crate) mod find;
+mod following;
 pub(crate) mod for_keys;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;

@@ -1,16 +1,17 @@
 //! What people ask of stacks.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use api::v1::planned_change::What;
 use api::v1::{
     DeployStackReply, DeployStackRequest, ListStacksReply, PlannedChange, RemoveStackReply,
-    RollbackStackRequest, StackView,
+    RollbackStackRequest, StackView, UpdateImagesRequest,
 };
 use model::{Config, Deployment, Secret, Stack, StackSpec};
 use orchestrator::data::{Adoption, AnonymousVolume};
 use orchestrator::exposure;
-use orchestrator::stack::{self, Contents, DeploymentPlan};
+use orchestrator::stack::{self, Contents, DeploymentPlan, StackError};
 use prost::Message;
 use spec::Timestamp;
 use store::change::Action;
@@ -127,6 +128,41 @@ pub(crate) async fn roll_back(
             keys::check_spec(view, key_id, &restored.spec)?;
         }
         Ok(plan)
+    })
+    .await
+}
+
+pub(crate) async fn update_images(
+    manager: &Manager,
+    request_id: &str,
+    request: UpdateImagesRequest,
+) -> Result<DeployStackReply, Status> {
+    let mut images = BTreeMap::new();
+    for (service, new) in request.images {
+        let new = stack::NewImage {
+            image: new.image,
+            digest: new.digest,
+            platforms: new.platforms,
+        };
+        images.insert(service, new);
+    }
+
+    let view = manager.read().await?;
+    let known = find(view.stacks(), &request.stack)?;
+    if let Some(newest) = view
+        .deployments()
+        .get(&Deployment::id_of(&known.id, known.deployment))
+    {
+        super::storage::refresh_for_stack(manager, &newest.spec).await?;
+    }
+
+    carry_out(manager, request_id, false, &request.stack, |view| {
+        let known = find(view.stacks(), &request.stack)?;
+        let planned = stack::update_images(view, known, &images, now(), &mut identity::new_id);
+        planned.map_err(|error| match error {
+            StackError::Busy(_) => Status::aborted(error.to_string()),
+            _ => Status::failed_precondition(error.to_string()),
+        })
     })
     .await
 }

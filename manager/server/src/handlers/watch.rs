@@ -75,6 +75,7 @@ pub(super) fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         EventObject::Network(network) => Object::Network(Arc::unwrap_or_clone(network)),
         EventObject::ClusterImage(_)
         | EventObject::Alerting(_)
+        | EventObject::Following(_)
         | EventObject::DataClaim(_)
         | EventObject::SiteCertificate(_)
         | EventObject::Volume(_)

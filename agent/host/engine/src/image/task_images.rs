@@ -117,6 +117,15 @@ impl Images<'_> {
         json::write(&path, &record, Durable::Yes)
     }
 
+    /// Returns whether a name refers to an image that was built for a service of a project.
+    pub fn is_built(&self, name: &str) -> Result<bool> {
+        let Some(id) = self.id_of(name)? else {
+            return Ok(false);
+        };
+        let record = json::read::<PullRecord>(&self.pull_record(&self.get(&id)?.id))?;
+        Ok(record.is_some_and(|record| !record.newest_builds.is_empty()))
+    }
+
     /// Returns whether an image has got its name by a pull that this service has not asked for.
     pub fn is_pulled_for_others(
         &self,

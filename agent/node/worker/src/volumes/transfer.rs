@@ -66,6 +66,7 @@ impl Volumes {
             node_id,
             address,
             hostname: name.clone(),
+            ..DownloadSource::default()
         };
         let channel = self
             .link()

@@ -504,7 +504,8 @@ fn platforms_and_pulls() {
         vec![
             ("", String::new()),
             ("pull_policy: if_not_present", "missing".to_owned()),
-            ("pull_policy: daily", "always".to_owned()),
+            ("pull_policy: daily", "daily".to_owned()),
+            ("pull_policy: every_1w2d", "every_1w2d".to_owned()),
         ],
     );
 }

@@ -1,4 +1,4 @@
-//! The bind mounts of a project that is deployed from another machine.
+//! The bind mounts of a project that is deployed from another machine, or from a followed branch.
 //!
 //! Relative sources are copied to `uploads/PROJECT` in the data root. A read-only copy is never
 //! changed. One that a container can write to gets edits file by file, from [`engine::merge`].
@@ -25,9 +25,9 @@ use engine::Engine;
 use engine::uploads::{LATEST, VERSIONS};
 use model::MountKind;
 use project::{Event, Runner};
+use remote::Caller;
 use remote::binds::binds;
 use remote::tree::{self, Listing};
-use remote::{Caller, Link};
 use rustix::fs::{CWD, RenameFlags, renameat_with, syncfs};
 use sys::error::at;
 use sys::files::{self, beneath};
@@ -101,9 +101,9 @@ impl Uploads {
         };
 
         let caller = &invocation.caller;
-        let Some(link) = caller.link() else {
+        if !caller.sends_files() {
             return Ok(uploads);
-        };
+        }
         inline_files(project, caller)?;
 
         let sources = Sources {
@@ -138,10 +138,10 @@ impl Uploads {
             };
             let place = uploads.base.join(&tree.name);
             let copy = if mount.read_only && !all.is_written(&place) {
-                uploads.add(link, tree, Access::Read)?
+                uploads.add(tree, Access::Read)?
             } else {
                 // What is inside another mount is sent as part of that.
-                uploads.add(link, all.outermost(tree), Access::Write)?;
+                uploads.add(all.outermost(tree), Access::Write)?;
                 place
             };
             mount.source = copy.display().to_string();
@@ -155,13 +155,13 @@ impl Uploads {
     }
 
     /// Adds a tree to those that are sent, and returns the path of its copy.
-    fn add(&mut self, link: &Link, tree: Tree, access: Access) -> io::Result<PathBuf> {
+    fn add(&mut self, tree: Tree, access: Access) -> io::Result<PathBuf> {
         let Tree { source, name } = tree;
         if let Some(known) = self.trees.iter().find(|tree| tree.source == source) {
             return Ok(self.base.join(known.name()));
         }
 
-        let wanted = link.list(&source, Vec::new())?;
+        let wanted = self.caller.list(&source, true)?;
         let content: Vec<_> = wanted
             .iter()
             .map(|(path, entry)| (path, entry.identity()))
@@ -187,9 +187,9 @@ impl Uploads {
         project: &Project,
         services: &[&Service],
     ) -> Result<(), Failure> {
-        let Some(link) = self.caller.link().filter(|_| !self.trees.is_empty()) else {
+        if self.trees.is_empty() {
             return self.check(engine, project, services);
-        };
+        }
 
         let latest = self.base.join(LATEST);
         files::create_private_directory(&latest).map_err(at(&latest))?;
@@ -210,7 +210,7 @@ impl Uploads {
         for upload in needed() {
             if !self.base.join(&upload.version).try_exists()? {
                 let name = &upload.source.to_string_lossy();
-                self.create(link, upload)
+                self.create(upload)
                     .map_err(|error| format!("send {name} to the server: {error}"))?;
                 report(Event::Progress {
                     kind: "Files",
@@ -235,10 +235,11 @@ impl Uploads {
     }
 
     /// Fetches the version of a tree that the caller has.
-    fn create(&self, link: &Link, upload: &Upload) -> io::Result<()> {
+    fn create(&self, upload: &Upload) -> io::Result<()> {
         let staging = self.base.join(STAGING);
         files::remove_tree(&staging)?;
-        link.update(&upload.source, &upload.wanted, &upload.latest)?;
+        self.caller
+            .update(&upload.source, &upload.wanted, &upload.latest)?;
 
         let share = |name: &&PathBuf| {
             fs::hard_link(

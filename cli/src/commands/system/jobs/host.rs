@@ -1,6 +1,7 @@
 //! The periodic jobs of one host.
 //!
-//! The results of backups are in the histories of the volumes. Those of the other jobs are in the
+//! The results of backups are in the histories of the volumes, and those of followed branches and
+//! tags in their own record. Those of the other jobs are in the
 //! run root, which is in memory, so they can be noted although the disk is full.
 
 use std::fs;
@@ -18,6 +19,7 @@ use sys::lock::{self, Lock};
 
 use crate::arguments::system::HostJob;
 use crate::backups::outcome;
+use crate::commands::follow;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -27,7 +29,13 @@ const MINUTE: Duration = Duration::from_mins(1);
 const CLEAN_UP_INTERVAL: Duration = Duration::from_hours(1);
 
 impl HostJob {
-    pub(super) const ALL: [HostJob; 3] = [HostJob::Backups, HostJob::Alerts, HostJob::CleanUp];
+    pub(super) const ALL: [HostJob; 5] = [
+        HostJob::Backups,
+        HostJob::Alerts,
+        HostJob::CleanUp,
+        HostJob::Follow,
+        HostJob::Updates,
+    ];
 
     /// Returns its name on the command line.
     pub(super) fn name(self) -> &'static str {
@@ -35,6 +43,8 @@ impl HostJob {
             HostJob::Backups => "backups",
             HostJob::Alerts => "alerts",
             HostJob::CleanUp => "clean-up",
+            HostJob::Follow => "follow",
+            HostJob::Updates => "updates",
         }
     }
 
@@ -44,6 +54,8 @@ impl HostJob {
         let config = invocation.config()?;
         let result = match self {
             HostJob::Backups => return back_up(&invocation.engine()?),
+            HostJob::Follow => return follow::job::run(invocation),
+            HostJob::Updates => return follow::tags::check_host(invocation),
             HostJob::Alerts if !has_alerts(&config) => return Ok(0),
             HostJob::Alerts => crate::commands::alert::check_host(invocation),
             // There, minid knows which images the cluster still needs.

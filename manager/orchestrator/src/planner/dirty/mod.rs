@@ -113,6 +113,7 @@ impl Dirty {
                     .extend(services.map(|service| service.id.clone()));
             }
             EventObject::Alerting(_)
+            | EventObject::Following(_)
             | EventObject::Config(_)
             | EventObject::SiteCertificate(_)
             | EventObject::Revision(_)

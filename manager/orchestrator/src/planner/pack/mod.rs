@@ -111,7 +111,7 @@ pub(super) fn squash(view: &View, changes: Vec<Change>) -> Vec<Change> {
 fn based(mut change: Change, view: &View) -> Change {
     match &mut change.action {
         Some(Action::Update(Object { kind: Some(kind) })) => match kind {
-            Kind::Alerting(_) | Kind::Cluster(_) => {}
+            Kind::Alerting(_) | Kind::Cluster(_) | Kind::Following(_) => {}
             Kind::Node(node) => base(view.nodes(), node),
             Kind::Task(task) => base(view.tasks(), task),
             Kind::Config(config) => base(view.configs(), config),
@@ -172,6 +172,7 @@ fn name(change: &Change) -> Option<(u32, String)> {
     Some(match kind {
         Kind::Cluster(cluster) => of(cluster),
         Kind::Alerting(alerting) => of(alerting),
+        Kind::Following(following) => of(following),
         Kind::Node(node) => of(&**node),
         Kind::Task(task) => of(task),
         Kind::Config(config) => of(config),

@@ -130,6 +130,7 @@ impl Topology {
                 | EventObject::Deployment(_)
                 | EventObject::ClusterImage(_)
                 | EventObject::Alerting(_)
+                | EventObject::Following(_)
                 | EventObject::DataClaim(_)
                 | EventObject::Volume(_)
                 | EventObject::VolumeOperation(_) => {}

@@ -20,10 +20,10 @@ use spec::Timestamp;
 use store::View;
 use tonic::Status;
 
-use super::node_view;
 use super::overview::tasks;
 use super::problems::{Problems, status_of};
 use super::subject::node_subject;
+use super::{following, node_view};
 use crate::clock::now;
 use crate::manager::{HostAddress, Manager};
 
@@ -95,6 +95,7 @@ pub(super) fn of_cluster(view: &View, nodes: &[NodeView]) -> Vec<Problem> {
         .into_iter()
         .chain(undelivered)
         .chain(exposure::check(view))
+        .chain(following::of_branches(view, now()))
         .chain(crate::backup::scheduled::problems(view, now()))
         .collect()
 }
@@ -132,6 +133,7 @@ pub(super) fn of_service(
     let mut problems = service::check(view, service, status, of_slot, now);
     problems.extend(traffic::check(manager, view, service, now));
     problems.extend(reports.entries_of_service(service));
+    problems.extend(following::of_tag(view, service, now));
     problems
 }
 

@@ -137,7 +137,20 @@ pub(super) async fn stacks(operator: &Operator<'_>) {
     let stack = send!(operator.get_stack(GetStackRequest { stack: NAME.into() }));
     assert_eq!(stack.deployments.len(), 3);
 
+    // No service of this stack has asked for automatic updates.
+    let request = UpdateImagesRequest {
+        stack: NAME.into(),
+        images: [("extra_shop".to_owned(), NewImage::default())].into(),
+    };
     let client = operator.client();
+    let refused = async {
+        match client.update_images(request).await {
+            Err(status) if status.code() == tonic::Code::Aborted => Ok(()),
+            other => other.map(|reply| panic!("{reply:?}")),
+        }
+    };
+    operator.expect("update_images", refused).await;
+
     let asking = client.has_stack(HasStackRequest { name: NAME.into() });
     assert!(operator.expect("has_stack", asking).await.exists);
     send!(operator.count_requests(CountRequestsRequest { stack: NAME.into() }));
@@ -151,10 +164,13 @@ pub(super) async fn images(operator: &Operator<'_>) {
     };
     let client = operator.client();
     operator
-        .expect("find_layers", client.find_layers(Layers {
-name: "cluster.local/web:1".to_owned(),
-..Layers::default()
-}))
+        .expect(
+            "find_layers",
+            client.find_layers(Layers {
+                name: "cluster.local/web:1".to_owned(),
+                ..Layers::default()
+            }),
+        )
         .await;
 
     let parts = [

@@ -43,6 +43,8 @@ pub(super) async fn settings(operator: &Operator<'_>) {
 
     let alerting = send!(operator.get_alerting(GetAlertingRequest {}));
     send!(operator.update_alerting(alerting));
+    let following = send!(operator.get_following(GetFollowingRequest {}));
+    send!(operator.update_following(following));
     send!(operator.certificates(CertificatesRequest::default()));
 
     // There is no repository, and so no schedule.

@@ -1,0 +1,172 @@
+//! Runs programs, and keeps what they say.
+
+use std::io::{self, Read, Write};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::error::Error;
+
+/// How much of the end of a deployment's output is kept.
+const LOG_BYTES: usize = 12 << 10;
+/// How much of an error is quoted in the list of problems.
+const ERROR_CHARS: usize = 400;
+/// The time after which a deployment is cancelled, so that one that hangs holds up no later commit.
+const TIME_LIMIT: Duration = Duration::from_hours(1);
+/// The time that a cancelled deployment gets to undo its work.
+const CANCEL_TIME: Duration = Duration::from_mins(5);
+
+/// The result of a deployment.
+#[derive(Clone, Debug, Default)]
+pub struct Ended {
+    /// Why it has failed, in one line.
+    pub error: Option<String>,
+    /// The end of its output.
+    pub log: String,
+}
+
+/// Runs a `minictl` that deploys, with `input` on its standard input. Its output also goes to
+/// `echo`. Returns `None` if a signal has ended it, such as that of a shutdown.
+///
+/// Each time that it has been silent for a second, `gives_way` is called with the whole length of
+/// that silence. If it returns true, the deployment is interrupted.
+pub fn run_logged(
+    mut command: Command,
+    input: &[u8],
+    echo: &mut dyn Write,
+    gives_way: &dyn Fn(Duration) -> bool,
+) -> io::Result<Option<Ended>> {
+    let (mut output, writer) = io::pipe()?;
+    command.stdin(Stdio::piped());
+    command.stdout(writer.try_clone()?).stderr(writer);
+    let mut child = command.spawn()?;
+    // It holds the other end of the pipe.
+    drop(command);
+    child.stdin.take().expect("a pipe").write_all(input)?;
+
+    let (sender, chunks) = mpsc::sync_channel(16);
+    thread::spawn(move || {
+        let mut buffer = [0; 8 << 10];
+        while let Ok(length @ 1..) = output.read(&mut buffer)
+            && sender.send(buffer[..length].to_vec()).is_ok()
+        {}
+    });
+
+    let mut log = Vec::new();
+    let mut deadline = Instant::now() + TIME_LIMIT;
+    let mut is_cancelled = false;
+    let mut has_given_way = false;
+    let mut last_output = Instant::now();
+    loop {
+        if Instant::now() >= deadline {
+            stop(&child, is_cancelled)?;
+            is_cancelled = true;
+            deadline = Instant::now() + CANCEL_TIME;
+        }
+        match chunks.recv_timeout(Duration::from_secs(1)) {
+            Ok(chunk) => {
+                // A closed terminal is no reason to give up a deployment.
+                let _ = echo.write_all(&chunk);
+                log.extend(chunk);
+                log.drain(..log.len().saturating_sub(LOG_BYTES));
+                last_output = Instant::now();
+            }
+            Err(RecvTimeoutError::Timeout) if child.try_wait()?.is_none() => {
+                if !is_cancelled && gives_way(last_output.elapsed()) {
+                    has_given_way = true;
+                    deadline = Instant::now();
+                }
+            }
+            Err(_) => break,
+        }
+    }
+
+    let log = String::from_utf8_lossy(&log).into_owned();
+    let error = match child.wait()?.code() {
+        _ if has_given_way => return Ok(None),
+        _ if is_cancelled => Some("it was cancelled after an hour".to_owned()),
+        Some(0) => None,
+        None | Some(128..) => return Ok(None),
+        Some(code) => Some(first_error(&log).unwrap_or_else(|| format!("exit code {code}"))),
+    };
+    Ok(Some(Ended { error, log }))
+}
+
+fn stop(child: &Child, is_cancelled: bool) -> io::Result<()> {
+    let signal = if is_cancelled {
+        Signal::KILL
+    } else {
+        Signal::TERM
+    };
+    Ok(kill_process(Pid::from_child(child), signal)?)
+}
+
+/// Returns the first error in the output of `minictl`, with the lines that continue it.
+fn first_error(log: &str) -> Option<String> {
+    let text = format!("\n{log}");
+    let mut messages = text.split("\nminictl: ").skip(1);
+    let message = messages.find(|message| !message.starts_with("warning: "))?;
+    Some(one_line(message))
+}
+
+/// Shortens a message for the list of problems.
+pub(crate) fn one_line(message: &str) -> String {
+    let words: Vec<&str> = message.split_whitespace().collect();
+    let line = words.join(" ").replace(char::is_control, " ");
+    line.chars().take(ERROR_CHARS).collect()
+}
+
+/// Runs a `program` of a Debian `package` to its end, and returns its output.
+pub(crate) fn finish(
+    mut command: Command,
+    program: &'static str,
+    package: &'static str,
+) -> Result<String, Error> {
+    command.stdin(Stdio::null());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    sys::user_namespace::start_as_ordinary_user(&mut command);
+    sys::debug_log::child_process(program, command.get_args().next());
+
+    let output = match command.spawn().and_then(sys::program::finish) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return Err(Error::NotInstalled(program, package));
+        }
+        output => output?,
+    };
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+
+    let complaint = dockerfile::without_password(&String::from_utf8_lossy(&output.stderr));
+    Err(Error::Program(program, one_line(&complaint)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run(script: &str) -> Option<Ended> {
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!("cat; {script}")]);
+        run_logged(command, b"input\n", &mut io::sink(), &|_| false).unwrap()
+    }
+
+    #[test]
+    fn a_failure_has_its_error_and_a_signal_is_no_result() {
+        let messages = "minictl: warning: a\nminictl: b:\n  c\nminictl: d";
+        let failed = run(&format!("echo '{messages}' >&2; exit 1")).unwrap();
+        assert_eq!(failed.error.unwrap(), "b: c");
+        assert_eq!(failed.log, format!("input\n{messages}\n"));
+
+        assert_eq!(run("exit 3").unwrap().error.unwrap(), "exit code 3");
+        assert!(run("kill -9 $$").is_none());
+        assert!(run("exit 143").is_none());
+
+        let long = run("seq 100000").unwrap();
+        assert!(long.error.is_none() && long.log.ends_with("100000\n"));
+        assert_eq!(long.log.len(), LOG_BYTES);
+    }
+}

@@ -1,0 +1,198 @@
+//! Checks a branch on this host, and deploys a new commit in a process of its own.
+//!
+//! For a stack, that process has nothing but a deploy key, which lasts for this one deployment.
+
+use std::cell::RefCell;
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::process::Command;
+use std::time::Duration;
+
+use api::v1::RemoveKeyRequest;
+use client::Client;
+use follow::branch::{self, Commit};
+use follow::{Ended, Error, Store, Workspace};
+use model::DeployKey;
+use nix::sys::stat::{Mode, umask};
+use remote::Checkout;
+use serde::{Deserialize, Serialize};
+use spec::tenant::Tenant;
+use tonic::Code;
+
+use crate::commands::key::create::issue;
+use crate::failure::Failure;
+use crate::invocation::Invocation;
+
+/// It outlasts the longest deployment, and expires even if nobody is left to revoke it.
+const KEY_LIFE: Duration = Duration::from_hours(2);
+
+/// What the process that deploys a commit reads from its standard input.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Job {
+    pub(crate) checkout: Checkout,
+    /// The name of the application.
+    pub(crate) name: String,
+    /// Whether that name overrides one in the files.
+    pub(crate) is_named: bool,
+    pub(crate) files: Vec<String>,
+    pub(crate) env_files: Vec<String>,
+}
+
+/// Checks the branch of an application. The output of a deployment also goes to `echo`.
+pub(crate) fn check(
+    store: &Store,
+    name: &str,
+    echo: &mut dyn Write,
+    invocation: &Invocation,
+) -> Result<(), Failure> {
+    // The files of a commit are the same whoever has started the check.
+    umask(Mode::S_IWGRP | Mode::S_IWOTH);
+    let config = invocation.config()?;
+    let echo = RefCell::new(echo);
+
+    let deploy = |commit: &Commit<'_>| {
+        let mut command = Command::new(&config.minictl);
+        command
+            .args(options(invocation))
+            .args(["internal", "deploy-commit"]);
+        let echo = &mut **echo.borrow_mut();
+
+        match store {
+            Store::Host(_) => deploy_project(command, name, commit, echo),
+            Store::Cluster(client) => deploy_stack(command, name, commit, client, echo),
+        }
+    };
+    Ok(branch::check(
+        store,
+        name,
+        &Workspace::of(&config, name),
+        &deploy,
+    )?)
+}
+
+/// Returns the options for the same roots. Which daemon is meant is left to the environment.
+fn options(invocation: &Invocation) -> Vec<OsString> {
+    let mut options = invocation.root_options();
+    for registry in &invocation.global.insecure_registries {
+        options.extend(["--insecure-registry".into(), registry.into()]);
+    }
+    options
+}
+
+fn deploy_project(
+    mut command: Command,
+    name: &str,
+    commit: &Commit<'_>,
+    echo: &mut dyn Write,
+) -> Result<Option<Ended>, Error> {
+    command
+        .env_remove("MINI_HOST")
+        .env("MINI_CONTEXT", "default");
+    // A service of systemd has no home directory, where `sops` would look for root's keys.
+    if std::env::var_os("HOME").is_none() {
+        command.env("HOME", "/root");
+    }
+    run(command, name, commit, None, echo)
+}
+
+fn deploy_stack(
+    mut command: Command,
+    name: &str,
+    commit: &Commit<'_>,
+    client: &Client,
+    echo: &mut dyn Write,
+) -> Result<Option<Ended>, Error> {
+    // An interrupted deployment has left its key.
+    revoke_key(client, name)?;
+    let key = DeployKey {
+        name: DeployKey::name_for_follower(name),
+        stack: name.to_owned(),
+        allowances: commit.spec.allowances.clone(),
+        quotas: commit.spec.quotas.clone(),
+        ..DeployKey::default()
+    };
+    let mut credential = match issue(client, key, KEY_LIFE) {
+        Ok((credential, _)) => credential,
+        Err(failure) => {
+            return Ok(Some(Ended {
+                log: format!("{failure}\n"),
+                error: Some(failure.into_message()),
+            }));
+        }
+    };
+
+    // This manager has the layers of the build already.
+    let own = client.host()?.advertise_address;
+    credential.managers.sort_by_key(|address| *address != own);
+
+    command.env_clear().env("MINI_KEY", credential.encode());
+    command.envs(std::env::vars_os().filter(|(name, _)| is_shared(&name.to_string_lossy())));
+    command.env("HOME", "/nonexistent");
+    let allowances = commit.spec.allowances.iter();
+    let tenant = Tenant {
+        name: name.to_owned(),
+        local_registries: allowances
+            .filter_map(|allowance| Some(allowance.strip_prefix("registry=")?.to_owned()))
+            .collect(),
+    };
+    let ended = run(command, name, commit, Some(tenant), echo)?;
+
+    revoke_key(client, name)?;
+    Ok(ended)
+}
+
+/// Whether the deployment of a stack gets a variable of the daemon. Others may hold credentials.
+fn is_shared(name: &str) -> bool {
+    let is_own =
+        name.starts_with("MINI_") && !matches!(name, "MINI_HOST" | "MINI_CONTEXT" | "MINI_KEY");
+    is_own
+        || matches!(name, "PATH" | "SSL_CERT_FILE" | "SSL_CERT_DIR")
+        || name.to_uppercase().ends_with("_PROXY")
+}
+
+fn run(
+    mut command: Command,
+    name: &str,
+    commit: &Commit<'_>,
+    tenant: Option<Tenant>,
+    echo: &mut dyn Write,
+) -> Result<Option<Ended>, Error> {
+    if let Some(key_file) = &commit.key_file {
+        command.env("SOPS_AGE_SSH_PRIVATE_KEY_FILE", key_file);
+    }
+    let job = Job {
+        checkout: Checkout {
+            root: commit.tree.clone(),
+            directory: commit.tree.join(&commit.spec.directory),
+            commit: format!("{:.7}", commit.id),
+            tenant,
+        },
+        name: name.to_owned(),
+        is_named: commit.spec.is_named,
+        files: commit.spec.files.clone(),
+        env_files: commit.spec.env_files.clone(),
+    };
+
+    let input = serde_json::to_vec(&job).map_err(io::Error::from)?;
+    // The managers carry a stack's deployment out. That of a project may be amid a migration.
+    let gives_way = |silence| job.checkout.tenant.is_some() && commit.gives_way(silence);
+    Ok(follow::run_logged(command, &input, echo, &gives_way)?)
+}
+
+/// Removes the deploy key of an application's follower, if it has one now.
+pub(super) fn revoke_key(client: &Client, application: &str) -> Result<(), client::Error> {
+    let name = DeployKey::name_for_follower(application);
+    match client.remove_key(RemoveKeyRequest { name }) {
+        Err(error) if !error.is(Code::NotFound) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Makes this process end with the daemon that has started it, which keeps its standard input open.
+/// Otherwise the check of a leader that was killed would go on beside that of the next one.
+pub(crate) fn end_with_daemon() {
+    std::thread::spawn(|| {
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        std::process::exit(1);
+    });
+}

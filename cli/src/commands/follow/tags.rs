@@ -1,0 +1,207 @@
+//! The periodic check of tags, and the automatic updates that follow from it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::{Duration, SystemTime};
+
+use api::v1::{ListServicesRequest, NewImage, UpdateImagesRequest};
+use client::Client;
+use engine::{CredentialSource, Engine, PullOptions, Reference};
+use follow::Store;
+use follow::tags::{self, NotUpdated};
+use model::{Platform, STACK_LABEL};
+use orchestrator::following::TaggedService;
+use project::Runner;
+use sys::lock::{self, Lock};
+use tonic::Code;
+
+use super::scope::{cluster_store, host_store};
+use crate::commands::stack::up::{WaitArgs, follow as follow_deployment};
+use crate::failure::{Failure, Outcome};
+use crate::invocation::Invocation;
+
+/// How long the result of a stack's update is waited for, while other applications wait too.
+const WAIT_TIMEOUT: Duration = Duration::from_hours(1);
+
+/// Returns the services of a store that run a tag of a registry.
+pub(crate) fn services(
+    store: &Store,
+    invocation: &Invocation,
+) -> Result<Vec<TaggedService>, Failure> {
+    let Store::Cluster(client) = store else {
+        return Ok(project::tagged_services(
+            &invocation.engine_without_heal()?,
+        )?);
+    };
+
+    let views = client
+        .list_services(ListServicesRequest::default())?
+        .services;
+    let mut tagged = Vec::new();
+    for service in views.into_iter().filter_map(|view| view.service) {
+        let stack = service.spec.labels.get(STACK_LABEL);
+        tagged.extend(TaggedService::of(
+            &service,
+            stack.map_or("", String::as_str),
+        ));
+    }
+    Ok(tagged)
+}
+
+/// Checks the tags of this host's projects that are due.
+pub(crate) fn check_host(invocation: &Invocation) -> Outcome {
+    let store = host_store(invocation)?;
+    let engine = invocation.engine_without_heal()?;
+    // A second check would take a running update for an interrupted one.
+    let lock_file = lock::open(&engine.config().run_root.join("job-updates.lock"))?;
+    let _lock = Lock::wait(lock_file)?;
+
+    let all = services(&store, invocation)?;
+    let known = store.load()?.tags;
+    let now = SystemTime::now().into();
+    let options = invocation.registry_options()?;
+    let due: Vec<_> = all
+        .iter()
+        .filter(|service| service.is_due(known.get(&service.name), now))
+        .map(|service| (service, options.clone()))
+        .collect();
+
+    tags::check(&store, &all, &due, &|services| {
+        update_project(&engine, services)
+    })?;
+    Ok(0)
+}
+
+fn update_project(engine: &Engine, services: &[(&TaggedService, &str)]) -> Result<(), NotUpdated> {
+    let application = &services[0].0.application;
+    let prefix = format!("{application}/");
+    let names: Vec<&str> = services
+        .iter()
+        .filter_map(|(service, _)| service.name.strip_prefix(&prefix))
+        .collect();
+
+    let runner = Runner::new(engine, application, &crate::commands::compose::report);
+    let prepared = runner.prepare_update(&names);
+    let prepared = prepared.map_err(|error| NotUpdated::Postponed(sys::error::chain(&error)))?;
+    runner
+        .update_images(&prepared)
+        .map_err(|error| match error {
+            project::Error::Changed => NotUpdated::Postponed(error.to_string()),
+            _ => NotUpdated::Failed(sys::error::chain(&error)),
+        })
+}
+
+/// Checks the tags of the cluster's services that `minid` names on standard input, as one line of
+/// JSON with the registry login that each was deployed with.
+pub(crate) fn check_cluster(invocation: &Invocation) -> Outcome {
+    let mut line = String::new();
+    io::stdin().read_line(&mut line)?;
+    let logins: BTreeMap<String, Option<String>> =
+        serde_json::from_str(&line).map_err(io::Error::from)?;
+    super::check::end_with_daemon();
+
+    let store = cluster_store(invocation)?;
+    let all = services(&store, invocation)?;
+
+    let mut due = Vec::new();
+    for service in &all {
+        if let Some(login) = logins.get(&service.name) {
+            // Its nodes have no other login either.
+            let credentials = login
+                .as_deref()
+                .and_then(registries::config_file::decode_auth);
+            let options = PullOptions {
+                credentials: credentials
+                    .map_or(CredentialSource::Anonymous, CredentialSource::Given),
+                ..invocation.registry_options()?
+            };
+            due.push((service, options));
+        }
+    }
+
+    let client = invocation.client()?;
+    tags::check(&store, &all, &due, &|services| {
+        update_stack(&client, services, &due)
+    })?;
+    Ok(0)
+}
+
+fn update_stack(
+    client: &Client,
+    services: &[(&TaggedService, &str)],
+    questions: &[tags::Question<'_>],
+) -> Result<(), NotUpdated> {
+    let stack = &services[0].0.application;
+    let mut request = UpdateImagesRequest {
+        stack: stack.clone(),
+        ..UpdateImagesRequest::default()
+    };
+    for (service, options) in questions {
+        if let Some((_, digest)) = services
+            .iter()
+            .find(|(other, _)| other.name == service.name)
+        {
+            let image = new_image(service, digest, options);
+            let image = image.map_err(|failure| NotUpdated::Postponed(failure.into_message()))?;
+            request.images.insert(service.name.clone(), image);
+        }
+    }
+
+    let reply = client.update_images(request).map_err(|error| {
+        if error.is(Code::FailedPrecondition) {
+            NotUpdated::Failed(error.to_string())
+        } else {
+            NotUpdated::Postponed(error.to_string())
+        }
+    })?;
+
+    let wait = WaitArgs {
+        detach: false,
+        wait_timeout: Some(WAIT_TIMEOUT),
+        quiet: true,
+    };
+    match follow_deployment(client, stack, &reply, wait, None) {
+        Ok(0) => Ok(()),
+        Ok(_) => Err(NotUpdated::Failed(why_failed(
+            client,
+            stack,
+            reply.deployment,
+        ))),
+        Err(failure) => Err(NotUpdated::Failed(failure.into_message())),
+    }
+}
+
+fn new_image(
+    service: &TaggedService,
+    digest: &str,
+    options: &PullOptions,
+) -> Result<NewImage, Failure> {
+    let reference = format!("{}@{digest}", service.image).parse::<Reference>();
+    let reference = reference.map_err(|error| Failure::of(&error))?;
+    let found = engine::look_up(&reference, options).map_err(|error| Failure::of(&error))?;
+
+    let platforms = found.platforms.into_iter().map(|platform| Platform {
+        os: platform.os,
+        architecture: platform.architecture,
+    });
+    Ok(NewImage {
+        image: service.image.clone(),
+        digest: digest.to_owned(),
+        platforms: platforms.collect(),
+    })
+}
+
+fn why_failed(client: &Client, stack: &str, number: u64) -> String {
+    let history = client.find_stack(stack).map(Option::unwrap_or_default);
+    let deployment = history
+        .iter()
+        .flat_map(|view| &view.deployments)
+        .find(|known| known.number == number);
+
+    match deployment.and_then(|deployment| deployment.error_parts()) {
+        Some((_, why)) => why.to_owned(),
+        None => {
+            format!("deployment {number} has not succeeded; see `minictl stack history {stack}`")
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! What the operator is told about followed branches and tags.
+
+use std::time::Duration;
+
+use diagnosis::{Advice, Kind, Problem, Subject};
+use model::following::{Follower, TagCheck};
+use spec::Timestamp;
+
+/// After so many intervals, a repository that can't be read is a problem.
+const TOLERATED_CHECKS: u32 = 10;
+/// After this time, a registry that can't be asked is a problem.
+const TOLERATED_REGISTRY_OUTAGE: Duration = Duration::from_hours(1);
+/// A host's check may be so late: the timer only fires every minute, and a deployment holds it up.
+const TOLERATED_DELAY: Duration = Duration::from_mins(5);
+const TOLERATED_DEPLOYMENT: Duration = Duration::from_mins(70);
+
+/// Returns a problem if nothing has started the checks of a host's branch for the time `unchecked`.
+pub fn timer_problem(name: &str, follower: &Follower, unchecked: Duration) -> Option<Problem> {
+    let delay = match &follower.attempt {
+        Some(attempt) if attempt.ended_at.is_none() => TOLERATED_DEPLOYMENT,
+        _ => TOLERATED_DELAY,
+    };
+    if follower.paused || unchecked < follower.spec.interval().saturating_add(delay) {
+        return None;
+    }
+
+    let cause = format!(
+        "the branch of {name} has not been checked for {}",
+        spec::duration::rough(unchecked)
+    );
+    let advice = "start the timer with `systemctl enable --now mini-jobs.timer`, or run `minictl system jobs --run` every minute";
+    Some(Problem::new(Subject::Host, Kind::Follow, cause).with_advice(Advice::text(advice)))
+}
+
+/// Returns the problems of the follower of an application. `subject` is its host or its cluster.
+pub fn branch_problems(
+    name: &str,
+    follower: &Follower,
+    subject: &Subject,
+    now: Timestamp,
+) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if follower.paused {
+        let cause = format!("new commits of {name} are not deployed, because that is paused");
+        let advice = Advice::run("continue with {}", format!("minictl follow resume {name}"));
+        problems.push(Problem::new(subject.clone(), Kind::Detail, cause).with_advice(advice));
+        return problems;
+    }
+
+    if let Some(attempt) = &follower.attempt
+        && let Some(error) = &attempt.error
+    {
+        let cause = format!(
+            "commit {:.7} of {name} has failed: {error}",
+            attempt.version
+        );
+        let advice = Advice::text(format!(
+            "see its log with `minictl follow logs {name}`; push a fix, or try it again with `minictl follow now --force {name}`"
+        ));
+        problems.push(Problem::new(subject.clone(), Kind::Follow, cause).with_advice(advice));
+    }
+
+    let tolerated = follower.spec.interval().saturating_mul(TOLERATED_CHECKS);
+    if let Some(outage) = &follower.outage
+        && now - outage.since >= tolerated
+    {
+        let cause = format!(
+            "the repository of {name} can't be read since {:.0}: {}",
+            outage.since, outage.error
+        );
+        let advice = Advice::text(format!(
+            "correct that, or stop with `minictl follow rm {name}`"
+        ));
+        problems.push(Problem::new(subject.clone(), Kind::Follow, cause).with_advice(advice));
+    }
+    problems
+}
+
+/// Returns what is to be said about the tag of a service, which is the `subject`. It runs the
+/// version [`running`](TagCheck::running) now.
+pub fn tag_problems(
+    check: &TagCheck,
+    running: &str,
+    subject: &Subject,
+    now: Timestamp,
+) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let image = &check.image;
+    if check.running != running {
+        return problems;
+    }
+
+    if let Some(outage) = &check.outage
+        && now - outage.since >= TOLERATED_REGISTRY_OUTAGE
+    {
+        let cause = format!(
+            "gets no automatic updates since {:.0}: {}",
+            outage.since, outage.error
+        );
+        let advice = Advice::text("correct that, or remove its `pull_policy`");
+        problems.push(Problem::new(subject.clone(), Kind::Follow, cause).with_advice(advice));
+    }
+    if !check.has_moved {
+        return problems;
+    }
+
+    let update = check.update.as_ref();
+    let tried = update.filter(|update| update.version == check.latest);
+    problems.push(match tried.and_then(|update| update.error.as_ref()) {
+        Some(error) => {
+            let cause = format!("the automatic update of {image} has failed: {error}");
+            let advice = "it is not repeated until the tag moves again; try it with `minictl up -d --pull always` in the folder of its compose file, or remove its `pull_policy`";
+            Problem::new(subject.clone(), Kind::Follow, cause).with_advice(Advice::text(advice))
+        }
+        None => {
+            let cause = format!("the registry has a newer image for {image}");
+            let advice = "run `minictl up -d --pull always` in the folder of its compose file, or give it `pull_policy: daily`";
+            Problem::new(subject.clone(), Kind::Outdated, cause).with_advice(Advice::text(advice))
+        }
+    });
+    problems
+}

@@ -1,0 +1,92 @@
+//! Deploys a stack as it runs, with newer images for some of its services.
+
+use std::collections::BTreeMap;
+
+use model::{Platform, ServiceSpec, Stack, StackSpec};
+use spec::Timestamp;
+use store::View;
+
+use super::{DeploymentPlan, StackError, deploy, records};
+use crate::allocator::INGRESS;
+use crate::following::{AUTOMATIC_UPDATE, is_updated_with};
+use crate::plan::Ids;
+
+/// The image that the tag of a service refers to now.
+#[derive(Clone, Debug)]
+pub struct NewImage {
+    /// The name of the image with its tag, as the service has it.
+    pub image: String,
+    /// The digest of its index or manifest.
+    pub digest: String,
+    /// The platforms that its index lists.
+    pub platforms: Vec<Platform>,
+}
+
+/// Plans the automatic update of services to new `images`, which are given by their names.
+///
+/// # Errors
+/// [`StackError::Busy`] if the stack is being deployed, or one of the services has changed since
+/// its tag was checked. Otherwise as [`deploy`](super::deploy()).
+pub fn update_images(
+    view: &View,
+    stack: &Stack,
+    images: &BTreeMap<String, NewImage>,
+    now: Timestamp,
+    ids: Ids<'_>,
+) -> Result<DeploymentPlan, StackError> {
+    let busy = || StackError::Busy(stack.name.clone());
+    let newest = records::newest(view, &stack.id).ok_or_else(|| StackError::NoHistory {
+        stack: stack.name.clone(),
+    })?;
+    if newest.is_pending() {
+        return Err(busy());
+    }
+
+    let deployed = view.deployed_services_of(&stack.id);
+    let running: Vec<&ServiceSpec> = deployed
+        .filter(|service| !service.removing)
+        .map(|service| &service.spec)
+        .collect();
+    let mut updated = BTreeMap::new();
+    for (name, new) in images {
+        let service = running.iter().find(|service| {
+            let container = &service.task.container;
+            service.name == *name
+                && container.image.starts_with(&format!("{}@", new.image))
+                && container.update_interval().is_some()
+        });
+        let service = service.ok_or_else(busy)?;
+
+        for other in &running {
+            if other.name == *name || is_updated_with(other, service, &running) {
+                updated.insert(other.name.clone(), with_image(other, new));
+            }
+        }
+    }
+
+    let names = running.iter().map(|service| service.name.clone());
+    let spec = StackSpec {
+        untouched: names.filter(|name| !updated.contains_key(name)).collect(),
+        services: updated.into_values().collect(),
+        prune: false,
+        ..newest.spec.clone()
+    };
+    deploy::run(
+        view,
+        &spec,
+        &deploy::Origin::Updated,
+        AUTOMATIC_UPDATE,
+        now,
+        ids,
+    )
+}
+
+fn with_image(service: &ServiceSpec, new: &NewImage) -> ServiceSpec {
+    let mut service = service.clone();
+    model::pinning::pin(&mut service, &new.image, &new.digest, &new.platforms);
+
+    // The managers attach this network themselves.
+    let networks = &mut service.task.networks;
+    networks.retain(|attached| attached.network != INGRESS);
+    service
+}
