@@ -1,0 +1,73 @@
+//! `minictl outdated`, and the automatic updates of `pull_policy`.
+
+use super::{as_project, as_stack};
+
+/// `db` asks for updates, and `web` doesn't. Both are listed when their tag moves.
+const MOVED_TAG: &str = r#"
+    NAME=${IMAGE%/*}/db:17
+    release() { printf 'FROM %s\nENV RELEASE=%s\nCMD %s' $IMAGE $1 "${2:-exec sleep 9999}" | minictl build -q -t $NAME --push -; }
+    has() { prints RELEASE=$2 minictl compose exec -T $1 env; }
+    outdated() { minictl outdated --format '{{.Service}} {{.Update}}'; }
+    cat >compose.yaml <<END
+x-idle: &idle
+  image: $NAME
+  init: true
+  deploy: {update_config: {monitor: 1s, failure_action: rollback}, rollback_config: {monitor: 100ms}}
+services:
+  db: {<<: *idle, pull_policy: every_1s, volumes: ['data:/data'], healthcheck: {test: 'true', interval: 1s}}
+  web: *idle
+volumes: {data: {}}
+END
+    release 1; minictl up -d --wait; [ -z "$(outdated)" ]
+    run_timer & timer=$!
+
+    release 2; prints 'web by hand' outdated
+    eventually has db 2; has web 1
+    eventually prints before-release minictl volume snapshots
+    eventually prints 'newer image' problems; eventually minictl doctor
+
+    release 3 false; eventually prints 'automatic update' problems; eventually has db 2
+    prints 'db by hand: the automatic one has failed' outdated
+    count=$(deployments); sleep 4; [ $(deployments) = $count ]
+
+    release 4; eventually has db 4; eventually minictl doctor
+    kill $timer; minictl up -d --wait --pull always; has web 4; [ -z "$(outdated)" ]"#;
+
+#[test]
+fn a_project_updates_the_service_that_has_asked_for_it() {
+    as_project(MOVED_TAG);
+}
+
+#[test]
+fn a_stack_updates_the_service_that_has_asked_for_it() {
+    as_stack(MOVED_TAG);
+}
+
+#[test]
+fn a_tag_that_has_not_moved_costs_no_download_of_a_manifest() {
+    let script = r#"
+        echo "services: {web: {image: '$IMAGE', init: true, command: sleep 9999}}" >compose.yaml
+        requests() { grep -c "\"$1 /v2/busybox/manifests" ../registry/docker/registry/v2/access.log; }
+        minictl up -d; downloads=$(requests GET); heads=$(requests HEAD || true)
+
+        minictl outdated; [ $(requests GET) = $downloads ]; [ $(requests HEAD) -gt $heads ]"#;
+    as_project(script);
+    as_stack(script);
+}
+
+#[test]
+fn the_key_of_a_follower_decrypts_its_files() {
+    // The daemon of a lab has no `sops` in its `PATH`, so the script mounts one there.
+    let script = r#"
+        mount --bind $(dirname $(command -v sops)) /usr/local/sbin
+        create_forge; push first; minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
+        echo '    env_file: secret.env' >>compose.yaml
+        encrypt() { echo PASSWORD=swordfish >secret.env; sops encrypt -i --age "$1" secret.env; }
+
+        encrypt $(age-keygen | age-keygen -y); push second; refuses 'to its recipients' minictl follow now shop
+        encrypt "$(minictl follow ls --format '{{.PublicKey}}')"; push third
+        minictl follow now shop; prints PASSWORD=swordfish minictl compose exec web env
+        umount -l /usr/local/sbin; git rm -q secret.env; sed -i /env_file/d compose.yaml"#;
+    as_project(script);
+    as_stack(script);
+}
