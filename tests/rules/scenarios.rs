@@ -5,7 +5,7 @@ use tests::images::repository;
 
 /// The last words of commands that change nothing.
 const READING: &str = "attach backups completion config df diff doctor du events export extract \
-    files history images info inspect logs ls plan port ps requests save search services show \
+    files history images info inspect logs ls outdated plan port ps requests save search services show \
     snapshots stats status top verify version volumes wait why";
 
 /// Commands that are not steps, with the reason. A noun stands for all of its verbs.
@@ -51,6 +51,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
     (
         "compose adopt",
         "it needs a project on a manager, and the operator's manager runs no containers",
+    ),
+    (
+        "follow now, follow pause, follow resume, follow rm",
+        "they only decide when a push is deployed, and the operator's `follow add` does that at once",
     ),
     (
         "system jobs",

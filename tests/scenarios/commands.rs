@@ -25,7 +25,15 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 impl Lab {
     pub(crate) fn carry_out(&self, action: &Action) -> Reply {
         match action {
-            Action::Deploy { stack, file, prune } => {
+            Action::Deploy {
+                stack,
+                file,
+                is_pushed: true,
+                ..
+            } => self.push(stack, file),
+            Action::Deploy {
+                stack, file, prune, ..
+            } => {
                 let path = self.write_file(file, Owner::Stack(stack.clone()));
                 let prune = if *prune { "--prune" } else { "" };
                 self.deploy(&format!("stack up {WAIT} {prune} -c {path} {stack}"))
@@ -106,14 +114,48 @@ impl Lab {
     /// Runs `stack up` or `stack rollback`, and looks at the containers as soon as it returns.
     fn deploy(&self, command: &str) -> Reply {
         let output = self.run(MANAGER, command, COMMAND_TIMEOUT);
+        self.deployment_reply(&output, output.stdout.contains("(deployment "))
+    }
+
+    /// Commits a file, and follows its branch for that one commit. A follower that stayed would
+    /// deploy at moments that the model doesn't know, such as after a restore of the managers.
+    fn push(&self, stack: &str, file: &File) -> Reply {
+        let path = self.write_file(file, Owner::Stack(stack.to_owned()));
+        let repository = format!("{path}.git");
+        let commit = format!(
+            "git init -q -b main {repository}; cd {repository}; cp {path} compose.yaml; git add .
+             git -c user.name=operator -c user.email=operator@example.org commit -qm push"
+        );
+        self.cluster.sh(MANAGER, &commit).ok();
+
+        let allowances = [
+            format!("bind={}", self.shared.path().display()),
+            format!("backup={}", self.path("backups")),
+            format!("host={stack}.test"),
+            format!("port={SITE_PORT}/http"),
+            "registry=127.0.0.1:5000".to_owned(),
+        ];
+        let command = format!(
+            "follow add {repository}#main --name {stack} --allow {}",
+            allowances.join(" --allow ")
+        );
+        let output = self.run(MANAGER, &command, COMMAND_TIMEOUT);
+        let has_begun = output.code == KILLED || output.stderr.contains("(deployment ");
+        let reply = self.deployment_reply(&output, has_begun);
+
+        self.manage(&format!("follow rm {stack}"));
+        reply
+    }
+
+    fn deployment_reply(&self, output: &Output, has_begun: bool) -> Reply {
         let containers = self.containers().into_iter();
         let links = self.state().links;
         let reachable = containers.filter(|(node, _)| links[node.index()] == Link::Up);
-        let mut reply = reply(&output);
+        let mut reply = reply(output);
         reply.running = Some(reachable.map(|(_, container)| container).collect());
         reply.outcome = match output.code {
             0 => Outcome::Done,
-            _ if !output.stdout.contains("(deployment ") => Outcome::Refused,
+            _ if !has_begun => Outcome::Refused,
             2 | KILLED => Outcome::TimedOut,
             _ => Outcome::Failed,
         };

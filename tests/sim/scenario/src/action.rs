@@ -43,6 +43,8 @@ pub enum Action {
         file: File,
         /// Whether services that have left the file are removed.
         prune: bool,
+        /// Whether the file is pushed to a followed branch instead, and the leader deploys it.
+        is_pushed: bool,
     },
     /// `stack up --detach` of a stack with each of these files.
     DeployEach(String, Vec<File>),

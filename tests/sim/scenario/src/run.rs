@@ -132,12 +132,13 @@ impl Operator {
         let on_volume = |action| Action::Volume(volume.clone(), action);
         let file = self.file.clone();
         Some(match step.verb {
-            Verb::Up | Verb::UpPrune => {
+            Verb::Up | Verb::UpPrune | Verb::Push => {
                 self.stack = step.name;
                 Action::Deploy {
                     stack: name,
                     file,
                     prune: step.verb == Verb::UpPrune,
+                    is_pushed: step.verb == Verb::Push,
                 }
             }
             Verb::KeepFailing => Action::DeployEach(name, broken_versions(&file, line)),

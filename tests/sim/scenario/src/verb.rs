@@ -7,6 +7,8 @@ use crate::action::Stage;
 pub(crate) enum Verb {
     Up,
     UpPrune,
+    /// Commits the file to a branch that the cluster follows.
+    Push,
     /// Deploys more broken versions in a row than the history of a stack keeps.
     KeepFailing,
     Rollback,
@@ -139,6 +141,7 @@ pub(crate) const VERBS: &[Entry] = {
     &[
         entry(Verb::Up, "up", NameAndEdits, (24, 20), &["stack up"]),
         entry(Verb::UpPrune, "up-prune", NameAndEdits, (12, 12), &["stack up"]),
+        entry(Verb::Push, "push", NameAndEdits, (0, 8), &["follow add"]),
         entry(Verb::KeepFailing, "keep-failing", Name, (1, 1), &["stack up"]),
         entry(Verb::Rollback, "rollback", Name, (6, 6), &["stack rollback"]),
         entry(Verb::Down, "down", Name, (4, 4), &["stack down"]),

@@ -37,7 +37,9 @@ impl Deployments {
         for (action, reply) in &line.commands {
             match action {
                 _ if reply.outcome == Outcome::Refused => {}
-                Action::Deploy { stack, file, prune } => {
+                Action::Deploy {
+                    stack, file, prune, ..
+                } => {
                     found.extend(check_success(line, stack, file, *prune, reply));
                     found.extend(self.check_failure(line, stack, file, reply));
                     let is_done = reply.outcome == Outcome::Done && line.only_command().is_some();

@@ -115,6 +115,7 @@ fn deploy(edits: &str) -> Action {
         stack: "shop".to_owned(),
         file,
         prune: false,
+        is_pushed: false,
     }
 }
 

@@ -77,7 +77,9 @@ impl Simulation {
 
     fn request(&mut self, action: &Action, warnings: &mut Vec<String>) -> Begun {
         match action {
-            Action::Deploy { stack, file, prune } => {
+            Action::Deploy {
+                stack, file, prune, ..
+            } => {
                 return self.deploy(stack, file, *prune, warnings);
             }
             Action::DeployEach(stack, files) => {
