@@ -1,17 +1,19 @@
-//! The cost of the snapshots before releases, and the way back, for a project with PostgreSQL.
+//! The cost of the snapshots before releases, and the way back, for a project with PostgreSQL; and
+//! the time that a followed commit takes.
 
 use std::thread::sleep;
 use std::time::Duration;
 
 use tests::Host;
 use tests::databases::{programs, version};
+use tests::image::Image;
 
 use crate::measure::{Count, percentile};
 use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
 use crate::volumes::{Measure, SCALE, host, number, row};
 
-pub(crate) const ROWS: [(&str, Measure); 1] = [("release-data", rows)];
+pub(crate) const ROWS: [(&str, Measure); 2] = [("release-data", rows), ("follow", follow_rows)];
 
 const SHOP: &str = include_str!("../e2e/services/releases/shop.yaml");
 const ROUNDS: Count = Count(3);
@@ -129,4 +131,43 @@ fn longest_gap(host: &Host, variables: &str) -> f64 {
     number(host.script(
         "minictl compose exec db psql -Atc 'select extract(epoch from max(gap)) from (select mtime - lag(mtime) over (order by mtime) gap from pgbench_history) gaps'",
     ))
+}
+
+/// Both sides deploy the same commits, from a repository on this host.
+fn follow_rows() -> Vec<Row> {
+    let mut host = host();
+    let image = host.registry().push("busybox", "latest", &Image::busybox());
+    let settings = host.write_file("gitconfig", "[user]\nname = me\nemail = me@example.org\n");
+    host.set_env("GIT_CONFIG_GLOBAL", settings.display().to_string());
+    host.write_file("site/Dockerfile", format!("FROM {image}\nCOPY page /\n"));
+    host.write_file(
+        "site/compose.yaml",
+        "services: {web: {build: ., init: true, command: sleep 9999}}",
+    );
+    let commit = "cd site; date +%N >page; git add .; git commit -qm page";
+    host.script(&format!("git init -qb main site; ({commit}); git clone -q site clone; minictl follow add $PWD/site#main")).ok();
+
+    let mut ours = Vec::new();
+    let mut by_hand = Vec::new();
+    for _ in 0..DEPLOYMENTS.get() {
+        host.script(commit).ok();
+        ours.push(seconds(&host, "minictl follow now site"));
+        // Another commit, so that the build cache helps neither side.
+        host.script(commit).ok();
+        by_hand.push(seconds(
+            &host,
+            "cd clone; git fetch -q; git checkout -q origin/main; minictl up -d --wait --build",
+        ));
+    }
+    host.script("minictl down -p site; minictl down -p clone")
+        .ok();
+
+    vec![row(
+        "a commit of a followed branch, from the check until it runs",
+        DEPLOYMENTS,
+        percentile(&mut ours, 0.5),
+        Some(("git fetch and up", percentile(&mut by_hand, 0.5))),
+        "s",
+        Bar::limit(AtMost(1.2)),
+    )]
 }

@@ -10,7 +10,7 @@ use tests::command::run;
 use tests::docker::Docker;
 use tests::{Cluster, Running};
 
-use super::{Links, NODES, address};
+use super::links::{Links, NODES, address};
 use crate::measure::{Count, median};
 use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};

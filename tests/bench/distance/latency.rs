@@ -4,7 +4,7 @@ use tests::Cluster;
 use tests::cluster::program;
 use tests::cluster_registry::BUSYBOX;
 
-use super::{Links, NODES, address};
+use super::links::{Links, NODES, address};
 use crate::measure::{Count, percentile};
 use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};

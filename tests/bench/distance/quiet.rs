@@ -6,7 +6,7 @@ use std::time::Duration;
 use tests::{Cluster, Running};
 
 use super::latency::with_shop;
-use super::{Links, NODES};
+use super::links::{Links, NODES};
 use crate::measure::Count;
 use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
