@@ -216,7 +216,13 @@ fn log_messages_in_the_operations_page_exist() {
     );
     // What stands for something that differs is left out.
     let quoted = lines.iter().flat_map(|line| line.split('…'));
-    for words in quoted.chain(metrics.iter().map(|name| name.trim_start_matches("mini_"))) {
+    // The encoder adds the prefixes, and the suffix of a counter.
+    let registered = metrics.iter().map(|name| {
+        name.trim_start_matches("mini_")
+            .trim_start_matches("service_")
+            .trim_end_matches("_total")
+    });
+    for words in quoted.chain(registered) {
         assert!(printed.contains(words.trim()), "nothing prints {words:?}");
     }
 }
