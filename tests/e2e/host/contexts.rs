@@ -196,6 +196,7 @@ fn line_for(host: &Host, verb: &str) -> String {
         "secret create" | "lab partition" | "cluster restore" | "volume restore" => "x",
         "cluster upgrade" => "--reboot",
         "cluster join" => "--token x",
+        "follow add" => "/x#main",
         "cluster update" => "--autolock=true",
         "service move" => "x --without-data",
         "node update" => "--role worker",

@@ -114,7 +114,7 @@ fn a_password_for_https_is_shown_nowhere() {
         r#"
         create_forge; push first
         refuses 'USER:TOKEN' minictl follow add https://$ADDRESS:3000/me/shop.git#main
-        refuses 'no branch' minictl follow add $HTTPS#mian; [ -z "$(status)" ]
+        refuses 'no branch' minictl follow add $HTTPS#other; [ -z "$(status)" ]
         minictl follow add $HTTPS#main >../said 2>&1; prints first page
 
         stop_forge; code 1 minictl follow now shop >>../said 2>&1
