@@ -52,7 +52,9 @@ pub(crate) fn resources(
         &spec.device_cgroup_rules,
     )?));
     result.set_memory(memory(requested));
-    let default_shares = spec.build_step.then_some(BUILD_CPU_SHARES);
+    // Without root, the controller may not be delegated.
+    let is_held_back = spec.build_step && !crate::rootless::is_rootless();
+    let default_shares = is_held_back.then_some(BUILD_CPU_SHARES);
     result.set_cpu(cpu(requested, cpus, default_shares)?);
     result.set_pids(requested.pids_limit.map(|limit| {
         let mut pids = LinuxPids::default();
