@@ -2,8 +2,8 @@
 //! and leave nothing behind.
 
 use serde_json::json;
-use tests::Host;
 use tests::image::Image;
+use tests::{Host, wait};
 
 /// Mounts a small file system on the data root.
 pub(crate) fn small_disk(host: &Host, mebibytes: u32) {
@@ -14,10 +14,13 @@ pub(crate) fn small_disk(host: &Host, mebibytes: u32) {
     .ok();
 }
 
-/// Unmounts the small file system.
+/// Unmounts the small file system. The background processes of a container that was just removed
+/// keep it busy until they have ended, so this waits for them, as the check for leaks does.
 pub(crate) fn large_disk(host: &Host) {
-    host.sh(&format!("umount {}", host.data_root().display()))
-        .ok();
+    let unmount = format!("umount {}", host.data_root().display());
+    wait::eventually("the data root can be unmounted", || {
+        (host.sh(&unmount).code == 0).then_some(())
+    });
 }
 
 #[test]
