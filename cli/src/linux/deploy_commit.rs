@@ -46,11 +46,13 @@ pub(super) fn deploy(global: Global) -> Outcome {
         "up",
         "--detach",
         "--wait",
+        // A stack refuses this for a service that it would pull, whose commit would change nothing.
+        "--build",
         "--project-name",
         &job.name,
     ];
     if !is_stack {
-        words.extend(["--local", "--build"]);
+        words.push("--local");
     }
     let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
     words.extend(job.files.iter().map(|file| format!("--file={file}").into()));

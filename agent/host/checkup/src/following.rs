@@ -81,6 +81,15 @@ pub(crate) fn check(config: &Config, containers: &[Container]) -> Vec<Problem> {
     problems
 }
 
+/// Whether a container belongs to a project that follows a branch. A record that can't be read is
+/// a problem of its own.
+pub(crate) fn is_followed(config: &Config, container: &Container) -> bool {
+    let Some(project) = container.own_label(COMPOSE_PROJECT_LABEL) else {
+        return false;
+    };
+    read_following(config).is_ok_and(|following| following.followers.contains_key(project))
+}
+
 fn service_name(container: &Container) -> Option<String> {
     let project = container.own_label(COMPOSE_PROJECT_LABEL)?;
     let service = container.own_label(COMPOSE_SERVICE_LABEL)?;

@@ -109,6 +109,31 @@ fn a_stack_follows_a_private_repository() {
 }
 
 #[test]
+fn a_commit_that_a_stack_would_not_build_fails() {
+    as_stack(
+        r#"
+        create_forge; push first; minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
+        minictl follow now shop
+
+        echo "    image: $IMAGE" >>compose.yaml; push second
+        refuses 'take `image` out' minictl follow now shop; prints first page
+        sed -i '$d' compose.yaml; push second; minictl follow now shop; prints second page"#,
+    );
+}
+
+#[test]
+fn the_image_of_a_failed_commit_is_not_recommended() {
+    as_project(
+        r#"
+        create_forge; push first; minictl follow add $HTTPS#main --interval 24h
+        echo 'ENTRYPOINT ["false"]' >>Dockerfile; push second; code 1 minictl follow now shop
+
+        minictl why web >../said || true
+        grep 'follow logs shop' ../said; code 1 grep 'minictl up' ../said"#,
+    );
+}
+
+#[test]
 fn a_password_for_https_is_shown_nowhere() {
     as_project(
         r#"
