@@ -37,8 +37,8 @@ struct Release {
 }
 
 pub(super) fn rows() -> Vec<Row> {
-    let layers = set_up("pip-layers");
-    let packages = |version: u8| format!("cp -a {layers}/{version} app");
+    let [pip_1, pip_2] = installations("pip-layers");
+    let [npm_1, npm_2] = installations("npm-layers");
     let random = "mkdir app; head -c 40M /dev/urandom >app/data";
     let times = |work: &str, ours: &Release, whole: &Release, limit| {
         let peer = Some(("the whole layer", whole.seconds));
@@ -53,11 +53,12 @@ pub(super) fn rows() -> Vec<Row> {
     };
 
     let cities = Links::CitiesWithLoss.cluster();
-    let (whole, patched) = two_releases(&cities, "pip", &packages(1), &packages(2));
+    let (whole, patched) = two_releases(&cities, "pip", &pip_1, &pip_2);
+    let (npm_whole, npm_patched) = two_releases(&cities, "npm", &npm_1, &npm_2);
     let (first, second) = two_releases(&cities, "random", random, random);
     drop(cities);
     let lan = Links::Lan.cluster();
-    let (lan_whole, lan_patched) = two_releases(&lan, "pip", &packages(1), &packages(2));
+    let (lan_whole, lan_patched) = two_releases(&lan, "pip", &pip_1, &pip_2);
 
     vec![
         row(
@@ -75,6 +76,14 @@ pub(super) fn rows() -> Vec<Row> {
             0.5,
         ),
         times("the same on a LAN", &lan_patched, &lan_whole, 1.1),
+        row(
+            "one new dependency from npm in 70 MB, three cities with loss: sent by the first node",
+            "once",
+            npm_patched.sent,
+            Some(("the whole layer", npm_whole.sent)),
+            "MB",
+            Bar::limit(Below(1.0)),
+        ),
         times(
             "a layer of 40 MB that is all new, three cities with loss",
             &second,
@@ -120,6 +129,12 @@ pub(super) fn memory_rows() -> Vec<Row> {
         ),
         more("the same: its receiver", 1),
     ]
+}
+
+/// Returns the scripts that copy the two installations of a set-up script to the folder `app`.
+fn installations(name: &str) -> [String; 2] {
+    let layers = set_up(name);
+    [1, 2].map(|version| format!("cp -a {layers}/{version} app"))
 }
 
 /// Updates a new stack twice. Each script creates the folder `app`, which becomes a layer.
