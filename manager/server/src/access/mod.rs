@@ -177,12 +177,13 @@ pub(crate) fn not_for_keys(path: &str) -> Status {
 const PASSING_ON: &str = "/mini.v1.Membership/PassOn";
 
 /// The refusal of a request whose sender may not forward it. The original caller must not take it
-/// for a statement about itself: a node would stop its tasks because a manager was removed.
+/// for a statement about itself: a node would stop its tasks because a manager was removed. It
+/// tries again instead, with the next manager that it knows.
 fn not_passed_on(refusal: Refusal, caller: Caller) -> Refusal {
     let is_of_node = caller.node.is_some();
     let reply = |status: Status| {
         if is_of_node {
-            Status::failed_precondition(format!(
+            refusal::not_yet(format!(
                 "the manager that was asked may not pass this on: {}",
                 status.message()
             ))

@@ -287,7 +287,7 @@ fn a_node_is_not_told_that_it_was_removed_when_a_manager_was() {
         };
         assert_eq!(
             (status.code(), refusal::reason(&status)),
-            (Code::FailedPrecondition, refusal::Reason::Unspecified)
+            (Code::Unavailable, refusal::Reason::NotYet)
         );
     }
     let itself = ask(Some(certificate("gone", Role::Worker)), SESSION).expect_err("refused");
