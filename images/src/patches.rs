@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 
 use crate::digest::Digest;
-use crate::layer::{self, GzipWriter, Limits};
+use crate::layer::{self, Limits, ParallelGzip};
 use crate::store::{Image, Ingest, Store, StoreError, StoreResult};
 
 /// Smaller blobs are sent whole: a patch would save less time than it takes.
@@ -109,16 +109,13 @@ impl Store {
         ingest.restart()?;
 
         let mut compress = || {
-            let mut gzip = GzipWriter::new(IngestWriter(&mut ingest))?;
+            let mut gzip = ParallelGzip::new(IngestWriter(&mut ingest))?;
             self.apply_patch(base, patch, Limits::default().expanded, &mut gzip)?;
-            gzip.finish()
+            gzip.finish().map(drop)
         };
         let written = compress().map_err(failed("apply", base));
 
-        if !written
-            .as_ref()
-            .is_ok_and(|blob| blob.size == ingest.size())
-        {
+        if written.is_err() || ingest.offset() != ingest.size() {
             ingest.restart()?;
         }
         written?;
@@ -179,6 +176,7 @@ mod tests {
     use sha2::{Digest as _, Sha256};
 
     use super::*;
+    use crate::layer::GzipWriter;
     use crate::store::BlobStatus;
 
     #[test]

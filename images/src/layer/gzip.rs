@@ -32,7 +32,68 @@ pub(crate) struct Compressed {
     pub(crate) size: u64,
 }
 
+/// Compresses like [`ParallelGzip`], and computes the digests of its input and its output.
 pub(crate) struct GzipWriter<W> {
+    gzip: ParallelGzip<HashedOutput<W>>,
+    input_hash: Sha256,
+}
+
+impl<W: Write> GzipWriter<W> {
+    pub(crate) fn new(out: W) -> io::Result<GzipWriter<W>> {
+        let output = HashedOutput {
+            out,
+            hash: Sha256::new(),
+            size: 0,
+        };
+        Ok(GzipWriter {
+            gzip: ParallelGzip::new(output)?,
+            input_hash: Sha256::new(),
+        })
+    }
+
+    pub(crate) fn finish(self) -> io::Result<Compressed> {
+        let output = self.gzip.finish()?;
+        Ok(Compressed {
+            diff_id: Digest::from_sha256(self.input_hash.finalize().into()),
+            digest: Digest::from_sha256(output.hash.finalize().into()),
+            size: output.size,
+        })
+    }
+}
+
+impl<W: Write> Write for GzipWriter<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let length = self.gzip.write(bytes)?;
+        self.input_hash.update(&bytes[..length]);
+        Ok(length)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.gzip.flush()
+    }
+}
+
+struct HashedOutput<W> {
+    out: W,
+    hash: Sha256,
+    size: u64,
+}
+
+impl<W: Write> Write for HashedOutput<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let length = self.out.write(bytes)?;
+        self.hash.update(&bytes[..length]);
+        self.size += length as u64;
+        Ok(length)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}
+
+/// Writes one gzip member, whose blocks are compressed on several threads.
+pub(crate) struct ParallelGzip<W> {
     out: W,
     /// Input that does not fill a block yet.
     block: Vec<u8>,
@@ -40,45 +101,36 @@ pub(crate) struct GzipWriter<W> {
     running: VecDeque<JoinHandle<io::Result<Vec<u8>>>>,
     threads: usize,
     crc: Crc,
-    input_hash: Sha256,
-    output_hash: Sha256,
-    size: u64,
 }
 
-impl<W: Write> GzipWriter<W> {
-    pub(crate) fn new(out: W) -> io::Result<GzipWriter<W>> {
+impl<W: Write> ParallelGzip<W> {
+    pub(crate) fn new(mut out: W) -> io::Result<ParallelGzip<W>> {
+        out.write_all(&HEADER)?;
+
         let processors = thread::available_parallelism().map_or(1, usize::from);
-        let mut writer = GzipWriter {
+        Ok(ParallelGzip {
             out,
             block: Vec::with_capacity(BLOCK),
             running: VecDeque::new(),
             threads: processors.min(MAX_THREADS),
             crc: Crc::new(),
-            input_hash: Sha256::new(),
-            output_hash: Sha256::new(),
-            size: 0,
-        };
-        writer.emit(&HEADER)?;
-        Ok(writer)
+        })
     }
 
-    pub(crate) fn finish(mut self) -> io::Result<Compressed> {
+    /// Ends the member, and returns the output.
+    pub(crate) fn finish(mut self) -> io::Result<W> {
         let last = deflate(&self.take_block(), FlushCompress::Finish)?;
         self.wait_until_running(0)?;
-        self.emit(&last)?;
-        self.emit(&self.crc.sum().to_le_bytes())?;
-        self.emit(&self.crc.amount().to_le_bytes())?;
+
+        self.out.write_all(&last)?;
+        self.out.write_all(&self.crc.sum().to_le_bytes())?;
+        self.out.write_all(&self.crc.amount().to_le_bytes())?;
         self.out.flush()?;
-        Ok(Compressed {
-            diff_id: Digest::from_sha256(self.input_hash.finalize().into()),
-            digest: Digest::from_sha256(self.output_hash.finalize().into()),
-            size: self.size,
-        })
+        Ok(self.out)
     }
 
     fn take_block(&mut self) -> Vec<u8> {
         self.crc.update(&self.block);
-        self.input_hash.update(&self.block);
         std::mem::replace(&mut self.block, Vec::with_capacity(BLOCK))
     }
 
@@ -88,19 +140,13 @@ impl<W: Write> GzipWriter<W> {
             && let Some(oldest) = self.running.pop_front()
         {
             let ended = |_| io::Error::other("the thread that compresses ended early");
-            self.emit(&oldest.join().map_err(ended)??)?;
+            self.out.write_all(&oldest.join().map_err(ended)??)?;
         }
         Ok(())
     }
-
-    fn emit(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.output_hash.update(bytes);
-        self.size += bytes.len() as u64;
-        self.out.write_all(bytes)
-    }
 }
 
-impl<W: Write> Write for GzipWriter<W> {
+impl<W: Write> Write for ParallelGzip<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.block.len() == BLOCK {
             let block = self.take_block();
@@ -159,7 +205,7 @@ mod tests {
             let [one, three] = [1, 3].map(|threads| {
                 let mut output = Vec::new();
                 let mut writer = GzipWriter::new(&mut output).unwrap();
-                writer.threads = threads;
+                writer.gzip.threads = threads;
                 writer.write_all(input).unwrap();
                 let compressed = writer.finish().unwrap();
                 assert_eq!(compressed.diff_id, Digest::of(input));

@@ -40,7 +40,7 @@ pub use attributes::IdShift;
 pub use external::expand_xz_or_bzip2;
 pub use extract::{Extractor, Owner};
 pub(crate) use finalise::finalise;
-pub(crate) use gzip::{GzipWriter, is_our_gzip};
+pub(crate) use gzip::{GzipWriter, ParallelGzip, is_our_gzip};
 pub(crate) use lower::Lower;
 pub use pack::{write_tar, write_tar_of};
 pub(crate) use spool::{SpooledArchive, SpooledFile};

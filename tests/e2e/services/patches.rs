@@ -99,6 +99,21 @@ fn a_distant_node_gets_a_patch_or_else_the_whole_layer() {
 }
 
 #[test]
+fn a_distant_node_passes_its_patch_on() {
+    let Some(host) = Host::start() else { return };
+    let mut cluster = Cluster::up_on(host, 1, 2, &["--link", "delay=20ms"]);
+    cluster.registry(&["node1"]);
+
+    let everywhere =
+        "sed -i 's/placement: .*]},/mode: global,/' compose.yaml; release 1; release 2";
+    in_shop(&cluster, "node1", &script(everywhere));
+    for node in ["node2", "node3"] {
+        let log = cluster.log(node);
+        assert_eq!(log.matches(RECEIVED).count(), 1, "{log}");
+    }
+}
+
+#[test]
 fn a_node_that_is_killed_amid_a_patch_gets_its_image() {
     let Some(cluster) = distant_nodes() else {
         return;

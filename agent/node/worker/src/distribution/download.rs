@@ -54,7 +54,7 @@ impl DownloadSlot {
         let _ = self.reports.send(report).await;
     }
 
-    /// Tells the leader that this node has the blob.
+    /// Tells the leader that this node has the blob, or a patch for it.
     pub(super) async fn finish(mut self) {
         self.report(true).await;
         // Dropping the call before the leader ends it would cancel the report.
@@ -82,6 +82,7 @@ impl Distribution {
         let link = self.link()?;
         let mut slot = DownloadSlot::request(&link, offer.name_of(digest), size).await?;
         let mut last_failure = String::new();
+        let mut may_patch = true;
         loop {
             let source = slot.next_source().await.map_err(|status| {
                 DownloadError::Remote(format!("{}{last_failure}", DownloadError::from(status)))
@@ -92,12 +93,27 @@ impl Distribution {
             let channel = (link.dial)(&source)?;
 
             let base = &source.base_image;
-            if !base.is_empty()
-                && let Err(reason) = self
-                    .receive_patch(&channel, base, offer, digest, size)
-                    .await
-            {
-                tracing::info!(blob = %digest, %reason, "a layer can't be patched, so it is sent whole");
+            let patch = if may_patch && !base.is_empty() {
+                let received = self.receive_patch(&channel, base, offer, digest, size);
+                received.await.unwrap_or_else(|reason| {
+                    note_not_patched(digest, &reason);
+                    None
+                })
+            } else {
+                None
+            };
+            if let Some(patch) = patch {
+                // Applying it takes seconds, in which the next nodes can get it from here.
+                let applying = self.apply_patch(patch, offer, digest, size);
+                let (applied, ()) = tokio::join!(applying, slot.finish());
+                let Err(reason) = applied else {
+                    return Ok(None);
+                };
+
+                note_not_patched(digest, &reason);
+                may_patch = false;
+                slot = DownloadSlot::request(&link, offer.name_of(digest), size).await?;
+                continue;
             }
 
             match self.receive(channel, offer, digest, size).await {
@@ -115,4 +131,8 @@ impl Distribution {
             }
         }
     }
+}
+
+fn note_not_patched(blob: &Digest, reason: &DownloadError) {
+    tracing::info!(%blob, %reason, "a layer can't be patched, so it is sent whole");
 }

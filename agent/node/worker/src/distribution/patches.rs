@@ -15,12 +15,19 @@ use tonic::transport::Channel;
 use super::receive::{DownloadError, STALL_TIMEOUT, in_time};
 use super::state::{Distribution, SharedBlobs, store_failed};
 
-/// A link that carries so many bytes in this time, about 70 Mbit/s, delivers a whole layer faster
-/// than both nodes can compute its patch.
-const PROBE_BYTES: u64 = 512 << 10;
+/// A link that carries so many bytes in this time, about 35 Mbit/s from a standing start, delivers
+/// a whole layer faster than both nodes can compute its patch.
+const PROBE_BYTES: u64 = 256 << 10;
 const PROBE_TIME: Duration = Duration::from_millis(60);
 /// The compressed bytes per second of which a slow node can make a patch.
 const SLOWEST_RATE: u64 = 4 << 20;
+
+/// A patch that has arrived, and has yet to be applied.
+pub(super) struct ReceivedPatch {
+    base: Digest,
+    file: Arc<File>,
+    bytes: usize,
+}
 
 impl Distribution {
     /// Returns a patch for another node, which may have both blobs.
@@ -50,8 +57,8 @@ impl Distribution {
         Ok(patch)
     }
 
-    /// Gets a blob as a patch against a layer of `base_image`, if that promises to be faster than
-    /// the whole blob. If it doesn't, the store is as before.
+    /// Gets a patch for a blob against a layer of `base_image`, if that promises to be faster than
+    /// the whole blob. From then on, other nodes can get the patch from here.
     pub(super) async fn receive_patch(
         &self,
         source: &Channel,
@@ -59,16 +66,16 @@ impl Distribution {
         offer: &SharedBlobs,
         digest: &Digest,
         size: u64,
-    ) -> Result<(), DownloadError> {
+    ) -> Result<Option<ReceivedPatch>, DownloadError> {
         let image = base_image.to_owned();
         let layers = self.blocking(move |engine| stored_layers(engine, &image));
         let mut candidates = layers.await?;
         candidates.retain(|(layer, _)| !offer.contains(layer));
         let Some(base) = engine::choose_base(size, &candidates).cloned() else {
-            return Ok(());
+            return Ok(None);
         };
         if is_fast(source.clone(), offer.name_of(digest)).await {
-            return Ok(());
+            return Ok(None);
         }
 
         let request = GetBlobRequest {
@@ -79,24 +86,35 @@ impl Distribution {
             }),
             ..GetBlobRequest::default()
         };
-        let (patch, bytes) = self.download_patch(source.clone(), request, size).await?;
+        let (file, bytes) = self.download_patch(source.clone(), request, size).await?;
 
+        self.patches
+            .keep(base.clone(), digest.clone(), file.clone());
+        Ok(Some(ReceivedPatch { base, file, bytes }))
+    }
+
+    /// Stores the blob that a patch describes. After an error, the store is as before.
+    pub(super) async fn apply_patch(
+        &self,
+        patch: ReceivedPatch,
+        offer: &SharedBlobs,
+        digest: &Digest,
+        size: u64,
+    ) -> Result<(), DownloadError> {
+        let ReceivedPatch { base, file, bytes } = patch;
         let Some(ingest) = self.ingest(digest, size).await? else {
             return Ok(());
         };
         let alone = self.patching.clone().lock_owned().await;
-        let inputs = (base.clone(), patch.clone());
         self.blocking(move |engine| {
             let _alone = alone;
-            let (base, patch) = inputs;
             let store = engine.images().store()?;
-            Ok(store.ingest_patched(ingest, &base, &patch)?)
+            Ok(store.ingest_patched(ingest, &base, &file)?)
         })
         .await?;
 
         tracing::info!(blob = %digest, size, bytes, "received a layer as a patch");
         offer.received(digest, bytes, size);
-        self.patches.keep(base, digest.clone(), patch);
         Ok(())
     }
 
@@ -145,18 +163,22 @@ fn stored_layers(engine: &Engine, image: &str) -> engine::Result<Vec<(Digest, u6
     Ok(layers)
 }
 
-/// Measures the link to a source with the beginning of a blob.
+/// Measures the link to a source with the beginning of a blob. The time until the source answers
+/// doesn't count: it includes a handshake and a question to the leader, and a busy node is slow at
+/// those on any link.
 async fn is_fast(source: Channel, blob: BlobName) -> bool {
     let request = GetBlobRequest {
         blob: Some(blob),
         length: PROBE_BYTES,
         ..GetBlobRequest::default()
     };
+    let mut source = BlobsClient::new(source);
+    let Ok(response) = in_time(source.get_blob(request)).await else {
+        return false;
+    };
+
+    let mut chunks = response.into_inner();
     let probe = async {
-        let mut chunks = BlobsClient::new(source)
-            .get_blob(request)
-            .await?
-            .into_inner();
         while chunks.message().await?.is_some() {}
         Ok::<_, Status>(())
     };

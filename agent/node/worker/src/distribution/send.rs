@@ -63,12 +63,36 @@ struct BlobSender {
 }
 
 impl BlobSender {
-    async fn open(&self, blob: BlobName) -> Result<(Digest, Arc<File>), Status> {
-        let digest = blob.digest.parse::<Digest>();
-        let digest = digest.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let file = self.distribution.open_blob(blob.image, digest.clone());
-        Ok((digest, Arc::new(file.await?)))
+    async fn open(&self, blob: BlobName) -> Result<Arc<File>, Status> {
+        let digest = digest_of(&blob)?;
+        let file = self.distribution.open_blob(blob.image, digest);
+        Ok(Arc::new(file.await?))
     }
+
+    async fn open_patch(&self, base: BlobName, blob: BlobName) -> Result<Arc<File>, Status> {
+        if base.image.is_empty() {
+            return Err(Status::invalid_argument(
+                "the base of a patch needs an image",
+            ));
+        }
+        let base_digest = digest_of(&base)?;
+        let digest = digest_of(&blob)?;
+        self.open(base).await?;
+
+        // While this node applies a patch, it doesn't have the blob yet.
+        if self.distribution.is_offered(&blob.image, &digest)
+            && let Some(patch) = self.distribution.patches.find(&base_digest, &digest)
+        {
+            return Ok(patch);
+        }
+        self.open(blob).await?;
+        self.distribution.patch(base_digest, digest).await
+    }
+}
+
+fn digest_of(blob: &BlobName) -> Result<Digest, Status> {
+    let digest = blob.digest.parse::<Digest>();
+    digest.map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 #[tonic::async_trait]
@@ -96,16 +120,11 @@ impl Blobs for BlobSender {
         let mut leader = self.distribution.link()?.leader;
         leader.check_download(check).await?;
 
-        let (digest, mut file) = self.open(blob.unwrap_or_default()).await?;
-        if let Some(base) = base {
-            if base.image.is_empty() {
-                return Err(Status::invalid_argument(
-                    "the base of a patch needs an image",
-                ));
-            }
-            let (base, _) = self.open(base).await?;
-            file = self.distribution.patch(base, digest).await?;
-        }
+        let blob = blob.unwrap_or_default();
+        let file = match base {
+            Some(base) => self.open_patch(base, blob).await?,
+            None => self.open(blob).await?,
+        };
 
         let end = match length {
             0 => u64::MAX,
