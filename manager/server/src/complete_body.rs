@@ -14,6 +14,8 @@ use tonic::body::Body;
 /// An answer that always ends in order.
 pub(crate) struct CompleteBody {
     answer: Body,
+    /// Ends the answer while it waits for the leader.
+    interruption: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     over: bool,
 }
 
@@ -21,6 +23,16 @@ impl CompleteBody {
     pub(crate) fn wrap(answer: Body) -> Body {
         Body::new(CompleteBody {
             answer,
+            interruption: None,
+            over: false,
+        })
+    }
+
+    /// Wraps an answer that must also end when this manager has `stopped`.
+    pub(crate) fn until(answer: Body, stopped: impl Future<Output = ()> + Send + 'static) -> Body {
+        Body::new(CompleteBody {
+            answer,
+            interruption: Some(Box::pin(stopped)),
             over: false,
         })
     }
@@ -37,16 +49,23 @@ impl hyper::body::Body for CompleteBody {
         if self.over {
             return Poll::Ready(None);
         }
-        let lost = match ready!(Pin::new(&mut self.answer).poll_frame(context)) {
-            Some(Err(lost)) => lost,
-            other => return Poll::Ready(other),
+        let status = match Pin::new(&mut self.answer).poll_frame(context) {
+            Poll::Ready(Some(Err(lost))) => Status::unavailable(format!(
+                "the leader was lost before it had answered to the end: {}",
+                lost.message()
+            )),
+            Poll::Ready(other) => return Poll::Ready(other),
+            Poll::Pending => {
+                let Some(interruption) = &mut self.interruption else {
+                    return Poll::Pending;
+                };
+                ready!(interruption.as_mut().poll(context));
+                Status::unavailable("the manager that passed this on has stopped")
+            }
         };
+
         self.over = true;
         let mut trailers = HeaderMap::new();
-        let status = Status::unavailable(format!(
-            "the leader was lost before it had answered to the end: {}",
-            lost.message()
-        ));
         let written = status.add_header(&mut trailers);
         Poll::Ready(Some(written.map(|()| Frame::trailers(trailers))))
     }
@@ -108,6 +127,22 @@ mod tests {
             }
         }
         (said, end)
+    }
+
+    #[test]
+    fn an_answer_that_waits_ends_when_its_manager_stops() {
+        let silence = futures_util::stream::pending::<Result<Frame<Bytes>, Status>>();
+        let answer = Body::new(http_body_util::StreamBody::new(silence));
+        let mut relayed = pin!(CompleteBody::until(answer, async {}));
+
+        let polled = relayed
+            .as_mut()
+            .poll_frame(&mut Context::from_waker(Waker::noop()));
+        let Poll::Ready(Some(Ok(frame))) = polled else {
+            panic!("it goes on waiting");
+        };
+        let status = Status::from_header_map(frame.trailers_ref().unwrap()).unwrap();
+        assert_eq!(status.code(), tonic::Code::Unavailable);
     }
 
     #[test]

@@ -254,8 +254,14 @@ impl Gateway {
             .ready()
             .await
             .map_err(|error| not_sent(leader, root(&error)))?;
+        // A manager that stops finishes its open streams but takes no new ones. A node must not keep
+        // a session in which it can't call back.
+        let is_session = request.uri().path() == SESSION;
         tokio::select! {
             answered = channel.call(request) => match answered {
+                Ok(response) if is_session => {
+                    Ok(response.map(|body| CompleteBody::until(body, self.manager.closed())))
+                }
                 Ok(response) => Ok(response.map(CompleteBody::wrap)),
                 Err(error) if is_connect_error(&error) => Err(not_sent(leader, root(&error))),
                 Err(error) => Err(lost(leader, root(&error))),

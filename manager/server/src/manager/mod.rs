@@ -276,6 +276,20 @@ impl Manager {
         self.0.consensus.has_diverged()
     }
 
+    /// Returns a future that is ready when [`Manager::stop`] was called.
+    pub(crate) fn closed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let connections = self.0.connections.lock();
+        let connections = connections.unwrap_or_else(PoisonError::into_inner);
+        let open = connections.as_ref().map(watch::Sender::subscribe);
+
+        async move {
+            if let Some(mut open) = open {
+                // Nothing is ever sent, so this ends when the sender is dropped.
+                let _ = open.changed().await;
+            }
+        }
+    }
+
     /// Stops it; what it acknowledged is on its disk.
     pub async fn stop(&self) {
         self.0
