@@ -3,7 +3,8 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use remote::Caller;
+use client::{Endpoint, Target};
+use remote::{Caller, Forwarding};
 
 use crate::arguments::line::CommandLine;
 use crate::arguments::reach::Program;
@@ -46,17 +47,24 @@ pub(crate) fn typed_here(line: CommandLine, this_host: Option<&'static dyn ThisH
 
     let global = line.global;
     let target = reach.target(program, global.host.as_deref(), global.context.as_deref());
-    let invocation = Invocation::new(
-        global,
-        target.map_err(not_begun)?,
-        this_host,
-        Caller::default(),
-    );
+    let mut target = target.map_err(not_begun)?;
+    let is_for_stand_in = match &mut target {
+        Some(target) if reach.accepts_stand_in => use_stand_in(target).map_err(not_begun)?,
+        _ => false,
+    };
+
+    let invocation = Invocation::new(global, target, this_host, Caller::default());
     if reach.is_forwarded(program) {
         if let Some(host) = invocation.ssh_host() {
-            let forwarded = reach
-                .into_forwarding()
-                .and_then(|needs| remote::forward(host, needs));
+            let forwarded = reach.into_forwarding().and_then(|needs| {
+                remote::forward(
+                    host,
+                    Forwarding {
+                        is_for_stand_in,
+                        ..needs
+                    },
+                )
+            });
             return forwarded.map_err(|error| match error {
                 remote::Error::Refused(_) => not_begun(error.into()),
                 remote::Error::Connection(_) | remote::Error::Io(_) => error.into(),
@@ -74,4 +82,24 @@ pub(crate) fn typed_here(line: CommandLine, this_host: Option<&'static dyn ThisH
         invocation.require_local().map_err(not_begun)?;
     }
     commands::perform(verb, &invocation)
+}
+
+/// Points a context whose host is off to another manager. Returns whether it has.
+fn use_stand_in(target: &mut Target) -> Result<bool, Failure> {
+    let (Endpoint::Ssh(host), Some(context)) = (&target.endpoint, target.context()) else {
+        return Ok(false);
+    };
+    // The node `self` is the host that was named.
+    if std::env::args_os().any(|word| word == "self") {
+        return Ok(false);
+    }
+    let Some(other) = client::stand_in::find(context, host)? else {
+        return Ok(false);
+    };
+
+    console::warn(&format!(
+        "{host} can't be reached, so this command goes to the manager {other}"
+    ));
+    target.endpoint = Endpoint::Ssh(other);
+    Ok(true)
 }

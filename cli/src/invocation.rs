@@ -214,12 +214,17 @@ impl Invocation {
     /// The global options that were given, for another `minictl` that is to use the same daemon and
     /// the same containers.
     pub(crate) fn options(&self) -> Vec<OsString> {
-        // The daemon is always named, because the current context can change in the meantime.
-        let daemon = match &self.elsewhere {
+        let daemon = self.daemon_options();
+        self.root_options().into_iter().chain(daemon).collect()
+    }
+
+    /// The option that names the same daemon to another `minictl`. There always is one, because the
+    /// current context can change in the meantime.
+    pub(crate) fn daemon_options(&self) -> [OsString; 2] {
+        match &self.elsewhere {
             Some(target) => target.option.clone().map(OsString::from),
             None => ["--context", DEFAULT].map(OsString::from),
-        };
-        self.root_options().into_iter().chain(daemon).collect()
+        }
     }
 
     /// The global options that were given for the directories and the cgroup of containers.

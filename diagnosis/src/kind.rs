@@ -96,6 +96,8 @@ kinds! {
     Unchecked = "unchecked", Problem;
     /// An update has failed, and the previous version works again.
     RolledBack = "rolled-back", Notice;
+    /// The visitors of a site get its maintenance page.
+    Maintenance = "maintenance", Notice;
     /// The tag of a service's image refers to a newer one.
     Outdated = "outdated", Notice;
     /// The history shows something unusual, such as an OOM kill or throttling.

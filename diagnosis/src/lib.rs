@@ -18,15 +18,18 @@
 //! The rules that a host and a cluster share are here too: [`requests`], [`ports`], [`quorum`],
 //! [`memory`] and [`exit_meaning`]. This crate reads no clock and no files.
 
+mod consequences;
 mod exit;
 pub mod hints;
 mod kind;
+pub mod maintenance;
 pub mod memory;
 pub mod ports;
 mod problem;
 pub mod quorum;
 pub mod requests;
 
+pub use consequences::demote_consequences;
 pub use exit::exit_meaning;
 pub use kind::{Kind, Severity};
 pub use problem::{Advice, Object, Problem, Subject};

@@ -14,18 +14,29 @@ pub struct InvalidTime(String);
 crate::into_message!(InvalidTime);
 
 /// Parses a time relative to `now`: RFC 3339 (`2026-01-02T03:04:05Z`), a date, a date and time
-/// (in the time zone of `now`, as in Docker), seconds since 1970 (`1767323045.5`), or an age
-/// (`10m`, `1h30m`, `2d`).
+/// (in the time zone of `now`, as in Docker), seconds since 1970 (`1767323045.5`), an age
+/// (`10m`, `1h30m`, `2d`), or the last time that the clock showed (`03:00`).
 pub fn parse_moment(text: &str, now: &Zoned) -> Result<Timestamp, InvalidTime> {
     let age = || {
         let Span(age) = text.parse().ok()?;
         now.timestamp().checked_sub(age).ok()
     };
     let civil = || now.time_zone().to_timestamp(text.parse().ok()?).ok();
+    let last_time_of_day = || {
+        let time = jiff::civil::Time::strptime("%H:%M", text).ok()?;
+        let today = now.with().time(time).build().ok()?;
+        let last = if today <= *now {
+            today
+        } else {
+            today.yesterday().ok()?
+        };
+        Some(last.timestamp())
+    };
     let exact = text.parse().ok().or_else(|| unix_seconds(text));
     exact
         .or_else(age)
         .or_else(civil)
+        .or_else(last_time_of_day)
         .ok_or_else(|| InvalidTime(text.to_owned()))
 }
 
@@ -56,6 +67,8 @@ mod tests {
         };
         check("2026-01-01T00:00:00Z", Some("2026-01-01T00:00:00Z"));
         check("2026-01-01T01:00:00+01:00", Some("2026-01-01T00:00:00Z"));
+        check("03:00", Some("2026-01-01T18:00:00Z"));
+        check("22:30", Some("2026-01-01T13:30:00Z"));
         check("2026-01-01", Some("2025-12-31T15:00:00Z"));
         check("2026-01-01T10:20:30", Some("2026-01-01T01:20:30Z"));
         check("0", Some("1970-01-01T00:00:00Z"));

@@ -57,6 +57,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "they only decide when a push is deployed, and the operator's `follow add` does that at once",
     ),
     (
+        "debug, port-forward, maintenance",
+        "they change no deployment, volume or node",
+    ),
+    (
         "system jobs",
         "it only does what schedules ask for, and the operator types that itself",
     ),

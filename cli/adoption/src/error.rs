@@ -37,6 +37,11 @@ pub enum Error {
         "{0} was created by `compose run`; when you no longer need it, remove it with `minictl rm {0}`"
     )]
     OneOffContainer(String),
+    /// This service is in maintenance, which its stack would not be.
+    #[error(
+        "{0} is in maintenance, and the move would end that; run `minictl maintenance off` first"
+    )]
+    InMaintenance(String),
     /// The application with this name is a stack.
     #[error("{0} is a stack already")]
     AlreadyStack(String),

@@ -32,6 +32,7 @@ impl Move<'_> {
     /// Plans the move, lets the managers check it, and prints it.
     pub(crate) fn prepare(&self) -> Result<Prepared, Error> {
         let replicas = self.replicas()?;
+        self.refuse_maintenance(&replicas)?;
         let (request, project) = self.frontend.load_project()?;
         let mut stack = self.frontend.load_stack(request)?;
         let images = self.keep_images(&project, &replicas, &mut stack.spec, &mut stack.sources)?;
@@ -67,6 +68,20 @@ impl Move<'_> {
             stack,
             images,
         })
+    }
+
+    fn refuse_maintenance(&self, replicas: &[Container]) -> Result<(), Error> {
+        for site in replicas.iter().flat_map(|one| &one.record.spec.http) {
+            if self
+                .engine
+                .sites()
+                .maintenance_page(&site.service)?
+                .is_some()
+            {
+                return Err(Error::InMaintenance(site.service.clone()));
+            }
+        }
+        Ok(())
     }
 
     /// Gives the cluster the images and the read-only files, so that the pause is not spent on

@@ -13,6 +13,7 @@ use registries::auth::CredentialSource;
 use sys::error::at;
 
 use crate::answer::{self, Destination, Offers, Source};
+use crate::application::{self, ApplicationNames};
 use crate::checkout::Checkout;
 use crate::link::Link;
 use crate::tree::{self, Listing};
@@ -151,6 +152,23 @@ impl Caller {
         let commit = crate::git::commit(directory);
         self.with_outbox(|outbox| outbox.recording.commit.clone_from(&commit));
         commit
+    }
+
+    /// Returns the application in the working directory; `None` if there is no compose file.
+    ///
+    /// # Errors
+    /// Its files can't be loaded.
+    pub fn application(&self) -> Result<Option<ApplicationNames>, Error> {
+        match &self.0 {
+            Role::Server(sent, _) => sent.application.clone().transpose().map_err(Error::from),
+            Role::Local | Role::Client(_) | Role::Checkout(_) => application::read(self),
+        }
+    }
+
+    /// Whether the command was meant for another manager, which is off. It must then leave the
+    /// containers and projects of this host alone.
+    pub fn meant_another_manager(&self) -> bool {
+        matches!(&self.0, Role::Server(sent, _) if sent.is_for_stand_in)
     }
 
     /// Returns the caller's small files.

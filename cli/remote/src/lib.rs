@@ -18,6 +18,7 @@
 
 mod agent;
 mod answer;
+mod application;
 pub mod archive;
 pub mod binds;
 #[cfg(target_os = "linux")]
@@ -41,6 +42,7 @@ mod unpack;
 mod variables;
 mod wire;
 
+pub use application::ApplicationNames;
 pub use caller::Caller;
 pub use checkout::Checkout;
 pub use error::Error;

@@ -31,6 +31,10 @@ pub(crate) struct Recording {
     pub(crate) kinds: BTreeMap<PathBuf, PathKind>,
     /// The git commit of the project that the command deploys.
     pub(crate) commit: Option<String>,
+    /// The application in the working directory, or why its files can't be read.
+    pub(crate) application: Option<Result<crate::ApplicationNames, String>>,
+    /// Whether the server stands in for the host that was named.
+    pub(crate) is_for_stand_in: bool,
     /// The Dockerfiles and ignore files among the `files`. They can't use the caller's variables.
     #[serde(skip)]
     pub(crate) build_files: Vec<PathBuf>,

@@ -18,13 +18,13 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     (
         "",
         &["deploy"],
-        "use `minictl up` to run a compose file on this host, or `minictl stack up` to deploy it to a cluster",
+        "use `minictl up -d` in the folder of the compose file, on one host or in a cluster",
     ),
-    ("", &["scale"], "use `minictl service scale SERVICE=NUMBER`"),
+    ("", &["scale"], "use `minictl compose scale SERVICE=NUMBER`"),
     (
         "",
         &["rollback"],
-        "use `minictl service rollback SERVICE` or `minictl stack rollback STACK`",
+        "use `minictl compose rollback` in the folder of the application",
     ),
     (
         "service",
@@ -74,7 +74,12 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     ),
     (
         "stack",
-        &["start", "create", "update", "apply", "run"],
+        &["run"],
+        "use `minictl compose run SERVICE COMMAND` for a one-off command",
+    ),
+    (
+        "stack",
+        &["start", "create", "update", "apply"],
         "use `minictl stack up`; it changes only what differs",
     ),
     (

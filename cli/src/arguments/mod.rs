@@ -6,6 +6,7 @@ pub(crate) mod builder;
 pub(crate) mod compose;
 pub(crate) mod container;
 mod docker_options;
+pub(crate) mod everyday;
 pub(crate) mod follow;
 pub(crate) mod image;
 pub(crate) mod line;
@@ -371,7 +372,7 @@ mod tests {
         );
         check(
             "minictl deploy stack",
-            "minictl has no command \"deploy\": use `minictl up` to run a compose file on this host, or `minictl stack up` to deploy it to a cluster",
+            "minictl has no command \"deploy\": use `minictl up -d` in the folder of the compose file, on one host or in a cluster",
             1,
         );
         check(

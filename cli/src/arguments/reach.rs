@@ -21,6 +21,8 @@ pub(crate) struct Reach {
     forwarding: Forwarding,
     /// Why these arguments can't be forwarded.
     refusal: Option<remote::Error>,
+    /// Whether another manager may run it if the host of a context is off.
+    pub(crate) accepts_stand_in: bool,
     /// The exit code if the verb can't begin.
     pub(crate) failure_code: i32,
 }
@@ -93,6 +95,7 @@ impl Reach {
             forwarded_by,
             forwarding: Forwarding::default(),
             refusal: None,
+            accepts_stand_in: false,
             failure_code: 1,
         }
     }
@@ -101,6 +104,20 @@ impl Reach {
     pub(crate) fn forwarded_by_client(mut self) -> Reach {
         self.forwarded_by = ForwardedBy::Client;
         self
+    }
+
+    /// Lets another manager stand in for the host of a context. A verb that can also change things
+    /// of one host must then ask [`remote::Caller::meant_another_manager`].
+    pub(crate) fn on_any_manager(mut self) -> Reach {
+        self.accepts_stand_in = true;
+        self
+    }
+
+    /// Lets the verb take the name of a service in the working directory, which may be a stack's.
+    pub(crate) fn naming_services(mut self) -> Reach {
+        self.subject = Subject::HostOrCluster;
+        self.forwarding.names_services = true;
+        self.on_any_manager()
     }
 
     /// Lets the other host use the registry credentials of this machine.

@@ -99,7 +99,7 @@ impl SiteCommand {
             until: _,
             format: _,
         }) = self;
-        Reach::host_or_cluster()
+        Reach::host_or_cluster().on_any_manager()
     }
 }
 
@@ -118,6 +118,8 @@ impl RequestsArgs {
             limit: _,
             format: _,
         } = self;
-        Reach::host_or_cluster().on_hangup(Hangup::Kill)
+        Reach::host_or_cluster()
+            .naming_services()
+            .on_hangup(Hangup::Kill)
     }
 }

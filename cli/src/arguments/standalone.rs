@@ -178,6 +178,7 @@ Examples:
   minictl why
   minictl why web
   minictl why example.org
+  minictl why web --since 12h
   minictl why blog_db.1
 
 Exit codes: 0 no problem found, 1 it has a problem, is stopped or is still starting.")]
@@ -187,6 +188,10 @@ pub(crate) struct WhyArgs {
     /// this directory)
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
+    /// Also list its deployments, restarts, moves and failed requests since a time (03:00) or an
+    /// age (12h, 7d)
+    #[arg(long, value_name = "TIME")]
+    pub(crate) since: Option<String>,
 }
 
 impl AdoptArgs {
@@ -254,11 +259,13 @@ impl UiArgs {
 impl WhyArgs {
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
-        let Self { name } = self;
+        let Self { name, since: _ } = self;
         let project = ProjectFiles {
             purpose: ProjectUse::Read,
             ..ProjectFiles::default()
         };
-        Reach::host_or_cluster().naming(name.is_none().then_some(FileArgument::Project(project)))
+        Reach::host_or_cluster()
+            .naming_services()
+            .naming(name.is_none().then_some(FileArgument::Project(project)))
     }
 }

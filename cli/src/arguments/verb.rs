@@ -5,6 +5,7 @@ use super::builder::BuilderCommand;
 use super::compose::project::Settings;
 use super::compose::{ComposeArgs, ComposeCommand};
 use super::container::ContainerCommand;
+use super::everyday::{self, DebugArgs, MaintenanceCommand, PortForwardArgs};
 use super::follow::{FollowCommand, OutdatedArgs};
 use super::image::ImageCommand;
 use super::image::store::SearchArgs;
@@ -47,6 +48,7 @@ pub(crate) enum Verb {
     Install(install::Args),
     Login(login::Args),
     Logout(logout::Args),
+    PortForward(PortForwardArgs),
     Host(HostVerb),
 }
 
@@ -73,6 +75,9 @@ pub(crate) enum HostVerb {
     Ui(UiArgs),
     Version(VersionArgs),
     Why(WhyArgs),
+    Debug(DebugArgs),
+    PortForwardStep(PortForwardArgs),
+    Maintenance(MaintenanceCommand),
     #[cfg(target_os = "linux")]
     Internal(InternalCommand),
     #[cfg(target_os = "linux")]
@@ -84,14 +89,16 @@ impl Verb {
     pub(crate) fn reach(&self) -> Reach {
         match self {
             Verb::Certificate(verb) => verb.reach(),
-            Verb::Cluster(_)
+            // The other verbs of `cluster`, such as `leave`, are about the host that is named.
+            Verb::Cluster(ClusterCommand::Status(_))
             | Verb::Config(_)
             | Verb::Key(_)
             | Verb::Node(_)
             | Verb::Secret(_)
-            | Verb::Task(_) => Reach::cluster(),
-            Verb::Service(verb) => verb.reach(),
-            Verb::Stack(verb) => verb.reach(),
+            | Verb::Task(_) => Reach::cluster().on_any_manager(),
+            Verb::Cluster(_) | Verb::PortForward(_) => Reach::cluster(),
+            Verb::Service(verb) => verb.reach().on_any_manager(),
+            Verb::Stack(verb) => verb.reach().on_any_manager(),
             Verb::Completion(_) | Verb::Context(_) | Verb::Login(_) | Verb::Logout(_) => {
                 Reach::no_host()
             }
@@ -106,12 +113,14 @@ impl HostVerb {
         match self {
             HostVerb::Alert(verb) => verb.reach(),
             HostVerb::Builder(verb) => verb.reach(),
-            HostVerb::Container(verb) => verb.reach(),
+            HostVerb::Container(verb) if verb.service_operands().is_empty() => verb.reach(),
+            HostVerb::Container(verb) => verb.reach().naming_services(),
             HostVerb::Follow(verb) => verb.reach(),
             HostVerb::Image(verb) => verb.reach(),
             HostVerb::Manifest(verb) => verb.reach(),
             HostVerb::Network(verb) => verb.reach(),
             HostVerb::Volume(verb) => verb.reach(),
+            HostVerb::System(verb @ SystemCommand::Doctor(_)) => verb.reach().on_any_manager(),
             HostVerb::System(verb) => verb.reach(),
             HostVerb::Compose(args) => args.reach(),
             HostVerb::Adopt(args) => args.reach(),
@@ -121,9 +130,11 @@ impl HostVerb {
             HostVerb::Requests(args) => args.reach(),
             HostVerb::Site(verb) => verb.reach(),
             HostVerb::Search(args) => args.reach(),
-            HostVerb::Ui(args) => args.reach(),
+            HostVerb::Ui(args) => args.reach().on_any_manager(),
             HostVerb::Version(args) => args.reach(),
             HostVerb::Why(args) => args.reach(),
+            HostVerb::Debug(_) | HostVerb::PortForwardStep(_) => everyday::reach_of_session(),
+            HostVerb::Maintenance(_) => Reach::host_or_cluster().naming_services(),
             #[cfg(target_os = "linux")]
             HostVerb::Internal(_) | HostVerb::Lab(_) => Reach::this_machine(),
         }
@@ -205,6 +216,12 @@ impl From<Command> for Verb {
             Command::Ui(args) => Verb::Host(HostVerb::Ui(args)),
             Command::Version(args) => Verb::Host(HostVerb::Version(args)),
             Command::Why(args) => Verb::Host(HostVerb::Why(args)),
+            Command::Debug(args) => Verb::Host(HostVerb::Debug(args)),
+            Command::PortForward(args) if args.internal_step.is_some() => {
+                Verb::Host(HostVerb::PortForwardStep(args))
+            }
+            Command::PortForward(args) => Verb::PortForward(args),
+            Command::Maintenance(Noun { verb }) => Verb::Host(HostVerb::Maintenance(verb)),
             #[cfg(target_os = "linux")]
             Command::Internal(Noun { verb }) => Verb::Host(HostVerb::Internal(verb)),
             #[cfg(target_os = "linux")]

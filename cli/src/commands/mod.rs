@@ -43,6 +43,7 @@ pub(crate) mod network;
 pub(crate) mod node;
 #[cfg(target_os = "linux")]
 pub(crate) mod outdated;
+pub(crate) mod port_forward;
 #[cfg(target_os = "linux")]
 pub(crate) mod requests;
 pub(crate) mod secret;
@@ -81,6 +82,7 @@ pub(crate) fn perform(verb: Verb, invocation: &Invocation) -> Outcome {
         Verb::Install(args) => install::install(&args),
         Verb::Login(args) => login::login(&args, invocation),
         Verb::Logout(args) => logout::logout(&args),
+        Verb::PortForward(args) => port_forward::listen(&args, invocation),
         #[cfg(target_os = "linux")]
         Verb::Host(verb) if invocation.this_host.is_some() => perform_on_host(verb, invocation),
         Verb::Host(_) => Err(Failure::new(
@@ -95,7 +97,7 @@ fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
     match verb {
         HostVerb::Alert(verb) => alert::perform(verb, invocation),
         HostVerb::Builder(verb) => builder::perform(verb, invocation),
-        HostVerb::Container(verb) => container::perform(verb, invocation),
+        HostVerb::Container(verb) => compose::by_name::perform(verb, invocation),
         HostVerb::Follow(verb) => follow::perform(verb, invocation),
         HostVerb::Image(verb) => image::perform(verb, invocation),
         HostVerb::Manifest(verb) => manifest::perform(verb, invocation),
@@ -109,11 +111,19 @@ fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
         HostVerb::DockerSocket(args) => docker_socket::serve(args, invocation),
         HostVerb::Inspect(args) => inspect::inspect(args, invocation),
         HostVerb::Outdated(args) => outdated::outdated(&args, invocation),
-        HostVerb::Requests(args) => requests::requests(&args, invocation),
+        HostVerb::Requests(mut args) => {
+            args.site = args
+                .site
+                .map(|name| compose::by_name::full_name(name, invocation));
+            requests::requests(&args, invocation)
+        }
         HostVerb::Site(verb) => site::perform(verb, invocation),
         HostVerb::Search(args) => image::search::search(&args, invocation),
         HostVerb::Ui(args) => ui::ui(args, invocation),
         HostVerb::Version(args) => system::version::version(args, invocation),
         HostVerb::Why(args) => why::why(&args, invocation),
+        HostVerb::Debug(args) => compose::debug::debug(args, invocation),
+        HostVerb::PortForwardStep(args) => compose::port_forward::step(&args, invocation),
+        HostVerb::Maintenance(verb) => compose::maintenance::perform(verb, invocation),
     }
 }

@@ -19,6 +19,7 @@ const COLUMNS: Columns = Columns {
         ("Name", "NAME"),
         ("URL", "URL"),
         ("Service", "SERVICE"),
+        ("Mode", "MODE"),
         ("Certificate", "CERTIFICATE"),
         ("Requests", "REQUESTS"),
         ("Failed", "FAILED"),
@@ -30,6 +31,7 @@ const COLUMNS: Columns = Columns {
     shown: &[
         "URL",
         "Service",
+        "Mode",
         "Certificate",
         "Rate",
         "Errors",
@@ -102,6 +104,7 @@ fn row(site: &SiteInfo, certificates: &[CertificateSummary], load: Option<SiteLo
         "Name": one_line(&site.key.site),
         "URL": one_line(&site.url()),
         "Service": one_line(&site.key.service),
+        "Mode": if site.is_in_maintenance { "maintenance" } else { "live" },
         "Certificate": certificate,
         "Requests": load.as_ref().map(|load| load.traffic.requests()),
         "Failed": load.as_ref().map(|load| load.traffic.failed),

@@ -3,6 +3,8 @@
 use std::io;
 use std::pin::Pin;
 use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -11,9 +13,19 @@ use tonic::transport::Channel;
 
 pub(crate) fn channel(host: &str) -> Channel {
     let host = host.to_owned();
+    let is_unanswered = Arc::new(AtomicBool::new(false));
+
     api::connect::through(move || {
         let host = host.clone();
-        async move { Pipe::open(&host) }
+        let is_unanswered = is_unanswered.clone();
+        async move {
+            // A refused login looks like a connection that was lost, so its request is repeated.
+            // That must not log in again: servers ban clients for it.
+            if is_unanswered.fetch_not(Ordering::Relaxed) {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
+            Pipe::open(&host, is_unanswered)
+        }
     })
 }
 
@@ -22,10 +34,12 @@ struct Pipe {
     _ssh: Child,
     to: ChildStdin,
     from: ChildStdout,
+    /// Is cleared by the first byte from the other host.
+    is_unanswered: Arc<AtomicBool>,
 }
 
 impl Pipe {
-    fn open(host: &str) -> io::Result<Self> {
+    fn open(host: &str, is_unanswered: Arc<AtomicBool>) -> io::Result<Self> {
         let ssh = crate::ssh::command(host, &["minictl", "internal", "dial-stdio"]);
         let mut child = Command::from(ssh)
             .stdin(Stdio::piped())
@@ -37,6 +51,7 @@ impl Pipe {
             to: child.stdin.take().ok_or_else(missing)?,
             from: child.stdout.take().ok_or_else(missing)?,
             _ssh: child,
+            is_unanswered,
         })
     }
 }
@@ -47,7 +62,12 @@ impl AsyncRead for Pipe {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.from).poll_read(context, buffer)
+        let before = buffer.filled().len();
+        let polled = Pin::new(&mut self.from).poll_read(context, buffer);
+        if buffer.filled().len() > before {
+            self.is_unanswered.store(false, Ordering::Relaxed);
+        }
+        polled
     }
 }
 

@@ -131,6 +131,9 @@ impl Endpoint {
                     path.display()
                 )
             }
+            (Endpoint::Ssh(host), io::ErrorKind::ConnectionRefused) => {
+                format!("can't reach minid on {host} through ssh, for the reason above")
+            }
             (Endpoint::Ssh(host), _) => {
                 format!("can't reach minid on {host} through ssh: {kind}")
             }

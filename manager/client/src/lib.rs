@@ -13,6 +13,7 @@ mod key;
 mod requests;
 pub mod saved;
 pub mod ssh;
+pub mod stand_in;
 mod target;
 
 use std::time::Duration;

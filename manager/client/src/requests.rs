@@ -61,6 +61,7 @@ requests! {
     update_service(v1::UpdateServiceRequest) -> v1::ServiceReply;
     rollback_service(v1::RollbackServiceRequest) -> v1::ServiceReply;
     approve_service(v1::ApproveServiceRequest) -> v1::ServiceReply;
+    set_maintenance(v1::SetMaintenanceRequest) -> v1::ServiceReply;
     cancel_service(v1::CancelServiceRequest) -> v1::ServiceReply;
     move_service(v1::MoveServiceRequest) -> v1::ServiceReply;
     get_service(v1::GetServiceRequest) -> v1::ServiceReply;

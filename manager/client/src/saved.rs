@@ -24,6 +24,18 @@ pub struct SavedContext {
     /// The credentials for a `tcp://` address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsFiles>,
+    /// The cluster of which an `ssh://` host was a manager when it was last asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<KnownCluster>,
+}
+
+/// What a manager has said about its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownCluster {
+    /// The ID of the cluster.
+    pub id: String,
+    /// The host names of the other managers, and then their addresses.
+    pub managers: Vec<String>,
 }
 
 /// All saved contexts, and the current one.

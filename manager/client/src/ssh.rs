@@ -39,6 +39,23 @@ pub fn address(host: &str) -> &str {
     host.strip_suffix(WITHOUT_SUDO).unwrap_or(host)
 }
 
+/// Returns a destination with the same user, port and settings on another host; `None` if `name` is
+/// neither a host name nor an IPv4 address.
+pub(crate) fn with_host_name(host: &str, name: &str) -> Option<String> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
+    if !name.starts_with(|letter: char| letter.is_ascii_alphanumeric())
+        || !name.chars().all(is_plain)
+    {
+        return None;
+    }
+
+    let (login, port) = split_port(address(host));
+    let user = login.rfind('@').map_or("", |at| &login[..=at]);
+    let port = port.map_or_else(String::new, |port| format!(":{port}"));
+    let settings = &host[address(host).len()..];
+    Some(format!("{user}{name}{port}{settings}"))
+}
+
 /// Runs a program with its arguments on a destination: as root if the login is root or has sudo
 /// without a password, unless the destination ends with `?sudo=no`.
 ///
@@ -236,6 +253,22 @@ mod tests {
             assert_eq!(route_to("live", unknown), None, "{unknown}");
         }
         assert_eq!(route_to("unreadable", ""), None);
+    }
+
+    #[test]
+    fn another_manager_is_reached_with_the_same_login() {
+        for (host, name, expected) in [
+            ("prod", "node2", Some("node2")),
+            (
+                "me@prod:22?sudo=no",
+                "10.0.0.2",
+                Some("me@10.0.0.2:22?sudo=no"),
+            ),
+            ("prod", "root@node2", None),
+            ("prod", "-v", None),
+        ] {
+            assert_eq!(with_host_name(host, name).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -56,6 +56,12 @@ impl Target {
         }
     }
 
+    /// Returns the name of the context, if one names the daemon.
+    pub fn context(&self) -> Option<&str> {
+        let [option, value] = &self.option;
+        (option == "--context").then_some(value)
+    }
+
     fn of_host(host: &str, setting: String, undo: &'static str) -> Result<Option<Self>, Error> {
         Ok(Some(Target {
             endpoint: Endpoint::parse(host, None).map_err(explain(&setting, undo))?,

@@ -7,6 +7,7 @@
 //! and a test compares them. Fields are only ever added.
 
 pub mod alerting;
+pub mod autoscale;
 pub mod claim;
 pub mod cluster;
 pub mod config;
@@ -42,6 +43,7 @@ pub mod volume;
 pub mod wire;
 
 pub use alerting::Alerting;
+pub use autoscale::{Autoscale, Autoscaled};
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume, is_anonymous_volume_of};
 pub use cluster::{
     Cluster, ClusterBackups, ClusterSpec, Exposure, JoinTokens, Revocation, RootCa, RootRotation,
@@ -57,7 +59,7 @@ pub use endpoint::{
 pub use following::Following;
 pub use gate::{GateWait, Latch};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
-pub use http::{HttpRules, ResponseCounts};
+pub use http::{HttpRules, Maintenance, ResponseCounts};
 pub use image::{ClusterImage, ImageBlob};
 pub use key::DeployKey;
 pub use meta::Meta;
@@ -75,11 +77,11 @@ pub use retention::DiskRetention;
 pub use rollout::{Rollout, RolloutState, SiteBaseline, TrialProgress};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
-    Autoscale, Autoscaled, Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec,
-    FailureAction, GateSpec, Global, GlobalJob, NetworkAttachment, OneOff, Placement, Replicated,
-    ReplicatedJob, ResourceSpec, RestartCondition, RestartPolicy, Revision, Service,
-    ServiceAllocation, ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig,
-    UpdateOrder, VirtualAddress,
+    Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec, FailureAction, GateSpec,
+    Global, GlobalJob, NetworkAttachment, OneOff, Placement, Replicated, ReplicatedJob,
+    ResourceSpec, RestartCondition, RestartPolicy, Revision, Service, ServiceAllocation,
+    ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
+    VirtualAddress,
 };
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::{Timestamp, stop};

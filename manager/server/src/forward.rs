@@ -254,8 +254,8 @@ impl Gateway {
             .ready()
             .await
             .map_err(|error| not_sent(leader, root(&error)))?;
-        // A manager that stops finishes its open streams but takes no new ones. A node must not keep
-        // a session in which it can't call back.
+        // A manager that stops finishes its open streams but takes no new ones. A node must not
+        // keep a session in which it can't call back.
         let is_session = request.uri().path() == SESSION;
         tokio::select! {
             answered = channel.call(request) => match answered {

@@ -24,6 +24,43 @@ pub struct Frame {
     pub sites: BTreeMap<SiteKey, Traffic>,
     /// The versions that were new on the host.
     pub releases: BTreeSet<Release>,
+    /// The starts of containers; of each service only the first one between two samples.
+    pub starts: BTreeSet<Start>,
+    /// The last OOM kill of each service, if its container was known.
+    pub kills: BTreeMap<String, OomKill>,
+}
+
+/// The start of a container.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Start {
+    /// The time at which it has started.
+    pub time: Timestamp,
+    /// The name of its service.
+    pub service: String,
+    /// Whether it had run before, or replaces one that has exited.
+    pub is_restart: bool,
+}
+
+/// The numbers of one container in which a process was killed for lack of memory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OomKill {
+    /// The name of the container.
+    pub container: String,
+    /// Its own memory limit.
+    pub limit_kib: Option<u64>,
+    /// Its memory since its start or the kill before; `None` if there was no sample.
+    pub growth: Option<MemoryGrowth>,
+}
+
+/// The highest sample of a container's memory, and the lowest one before that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemoryGrowth {
+    /// The lowest sample.
+    pub from_kib: u64,
+    /// The highest sample.
+    pub to_kib: u64,
+    /// The time between the two.
+    pub took: Duration,
 }
 
 /// The usage of a host, or the sum for the containers that a service has on one host.
@@ -124,6 +161,8 @@ impl Frame {
             self.sites.entry(key.clone()).or_default().include(traffic);
         }
         self.releases.extend(later.releases.iter().cloned());
+        self.starts.extend(later.starts.iter().cloned());
+        self.kills.extend(later.kills.clone());
     }
 
     /// Returns when one of the frame's usages had its peak of memory.

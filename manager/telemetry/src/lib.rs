@@ -30,10 +30,11 @@ mod query;
 mod reply;
 pub mod requests;
 pub mod text;
+pub mod timeline;
 mod window;
 
 pub use codec::{DecodeError, decode, encode};
-pub use frame::{DiskSpace, Frame, Release, SiteKey, Traffic, Usage};
+pub use frame::{DiskSpace, Frame, MemoryGrowth, OomKill, Release, SiteKey, Start, Traffic, Usage};
 pub use latency::Histogram;
 pub use query::{Names, Query, Selection, UsageDetail};
 pub use reply::{

@@ -90,6 +90,13 @@ impl Query {
         frame
             .releases
             .retain(|release| selection.permits(&release.service, release.time));
+        let has_usage = self.usage != UsageDetail::None;
+        frame
+            .kills
+            .retain(|name, _| has_usage && selection.has(name, None, start));
+        frame.starts.retain(|started| {
+            self.usage == UsageDetail::All && selection.has(&started.service, None, started.time)
+        });
         if selection.permitted.is_some() {
             frame.disk = None;
             frame.host = Usage {

@@ -82,6 +82,8 @@ pub struct SiteInfo {
     pub has_tls: bool,
     /// The host names that it serves or redirects.
     pub hosts: Vec<String>,
+    /// Whether its visitors get a maintenance page.
+    pub is_in_maintenance: bool,
 }
 
 /// The frames that the nodes have for one step of a window.
@@ -240,6 +242,7 @@ impl SiteInfo {
             },
             has_tls: site.tls_port().is_some(),
             hosts: site.rules.names().cloned().collect(),
+            is_in_maintenance: !site.rules.options.maintenance.is_empty(),
         }
     }
 

@@ -1,4 +1,4 @@
-// Takes the pictures in docs/pictures, after the deployment of a slow version. `make pictures` runs it in the demo's shell.
+// Takes the pictures in docs/pictures, with ten sites of which one is down. `make pictures` runs it in the demo's shell.
 
 process.env.LAB = "pictures";
 const { execute, eventually, minictl, on, shows, start, withPage, writeFile } = require("./kit.js");
@@ -7,16 +7,21 @@ const { execSync } = require("node:child_process");
 const [blog, pictures] = ["../../demo/blog.yaml", "../../../docs/pictures"].map((path) => require("node:path").join(__dirname, path));
 const REGIONS = { node1: "asburn", node2: "singapore", node3: "falkenstein" };
 const repository = require("node:fs").mkdtempSync(`${process.env.MINI_DEMO_HOST}/backups`);
-const override = (version) => writeFile("pictures.yaml", `
+const flags = require("node:fs").mkdtempSync(`${process.env.MINI_DEMO_HOST}/flags`);
+/** The other sites, each with its largest burst of requests. */
+const SITES = { api: 30, docs: 12, files: 4, git: 8, mail: 6, shop: 20, status: 2, wiki: 5, www: 25 };
+const site = (name) => `
+  ${name}:
+    image: 127.0.0.1:5000/redis
+    command: [sh, -c, "test ! -e /flags/${name} && exec /probe serve 80 graceful fast"]
+    volumes: ["${process.env.MINI_BIN_DIR}/probe:/probe:ro", "${flags}:/flags:ro"]
+    x-https: {host: ${name}.example.org, port: 80, tls: internal, wait: 1s}`;
+const override = writeFile("pictures.yaml", `
 services:
   blog-server:
     ports: !override []
     x-https: {host: blog.example.org, port: 8080, tls: internal}
-  api:
-    image: 127.0.0.1:5000/redis
-    command: /probe serve 80 graceful ${version}
-    volumes: ["${process.env.MINI_BIN_DIR}/probe:/probe:ro"]
-    x-https: {host: api.example.org, port: 80, tls: internal}
+${Object.keys(SITES).map(site).join("")}
 volumes:
   posts:
     x-backup: {repo: ${repository}, schedule: "0 3 * * *", secret: keys}
@@ -25,7 +30,7 @@ secrets:
 `);
 /** Keeps sending requests, in bursts of a random size up to `most`. */
 const visit = (url, most) =>
-  start(["bash", "-c", `while sleep 1; do curl -skZ --connect-to ::127.0.0.1: "https://${url}#[0-$((RANDOM % ${most}))]"; done &>/dev/null`]);
+  start(["bash", "-c", `while sleep 2; do curl -skZ --connect-to ::127.0.0.1: "https://${url}#[0-$((RANDOM % ${most}))]"; done &>/dev/null`]);
 const tmux = (...words) => execute(["tmux", "-u", "-S", `${process.env.MINI_DEMO_HOST}/tmux`, ...words]);
 
 /** In the page: shows the output of `tmux capture-pane -e`. */
@@ -50,7 +55,7 @@ function showTerminal(text) {
 
 execSync("minictl lab up --name pictures --managers 3 --workers 0 && lab-images --name pictures", { stdio: "inherit" });
 for (const [node, region] of Object.entries(REGIONS)) minictl(`node update --label-add region=${region} ${node}`);
-minictl("stack up -q -c", blog, "-c", override("fast"), "blog");
+minictl("stack up -q -c", blog, "-c", override, "blog");
 minictl("volume backup blog_posts");
 
 withPage(
@@ -59,20 +64,21 @@ withPage(
     await page.goto(await new Promise((found) => server.stdout.once("data", (line) => found(String(line).trim()))));
     tmux("new-session", "-d", "-x", "93", "-y", "24", on("node1", ["minictl", "ui"]).join(" "));
     await page.selectOption("#range", "900");
-    visit("blog.example.org/", 80);
-    visit("api.example.org/", 30);
-    await page.waitForTimeout(180_000);
+    for (const [name, most] of Object.entries({ blog: 40, ...SITES })) visit(`${name}.example.org/`, most);
+    await page.waitForTimeout(90_000);
 
-    minictl("stack up -q -c", blog, "-c", override("slow"), "blog");
-    await page.waitForTimeout(60_000);
-    await shows(page, "#problems", "with deployment 2");
-    tmux("send-keys", "Tab");
-    const terminal = await eventually("the sites are listed", () => [tmux("capture-pane", "-pe")].find((text) => text.includes("Sites")));
+    require("node:fs").writeFileSync(`${flags}/shop`, "");
+    for (const node of Object.keys(REGIONS)) execute(on(node, ["sh", "-c", "minictl ps -q -f name=blog_shop | xargs -r minictl kill"]));
+    await shows(page, "#sites li:first-child", "down");
+    await page.waitForTimeout(30_000);
+    const terminal = await eventually("the sites are listed", () => [tmux("capture-pane", "-pe")].find((text) => text.includes("✕ down")));
     await page.screenshot({ path: `${pictures}/page.png` });
+    await page.setViewportSize({ width: 375, height: 667 });
+    await page.screenshot({ path: `${pictures}/phone.png` });
     tmux("kill-server");
     const other = await page.context().newPage();
     await other.evaluate(showTerminal, terminal);
     await other.locator("pre").screenshot({ path: `${pictures}/terminal.png` });
   },
-  { width: 1400, height: 1000 },
+  { width: 1400, height: 800 },
 );

@@ -36,10 +36,10 @@ withPage(async (page, step) => {
   const server = start(["minictl", "ui", "--web"]);
   await page.goto(await new Promise((found) => server.stdout.once("data", (line) => found(String(line).trim()))));
 
-  await step("a site has its link, its numbers and three plots", async () => {
+  await step("a site has its link, its status, its numbers and a small plot", async () => {
     visit("/{fail,a,b,c}#[1-5]");
-    await shows(page, "#sites", /25% errors · p50 .* p99 /);
-    assert.equal(await page.locator("#sites canvas").count(), 3);
+    await shows(page, "#sites", /! errors.*25% errors .* p99/);
+    assert(await page.getAttribute("#sites .bars-failed", "d"), "the plot has the failures");
     assert.equal(await page.getAttribute("#sites [target]", "href"), "http://127.0.0.1:8080");
     await shows(page, "#services", /CPU [\d.]+% · [\d.]+ .iB/);
     await checkAccessibility(page);
@@ -47,7 +47,10 @@ withPage(async (page, step) => {
 
   await step("the pointer shows deployments and values, and a click on the spike shows its requests and logs", async () => {
     await page.selectOption("#range", "900");
-    const errors = page.locator("#sites figure", { hasText: "Errors" });
+    await page.click("#sites svg");
+    await shows(page, "#history tr", /2.*web.*running/);
+    const errors = page.locator("#plots figure", { hasText: "Errors" });
+    await errors.scrollIntoViewIfNeeded();
     const pointAt = (text) => eventually(`the pointer finds ${text}`, async () => {
       const { x, y, width } = await errors.locator(".u-over").boundingBox();
       for (let offset = width - 2; offset > 0; offset -= 5) {
@@ -77,6 +80,14 @@ withPage(async (page, step) => {
     await click(page, "link", "Close");
     await click(page, "button", "Dismiss");
     assert(await page.evaluate(() => board.scrollWidth <= innerWidth), "the first screen fits");
+  });
+
+  await step("maintenance is shown, and the navigation leads to the volumes", async () => {
+    minictl("maintenance on -p shop");
+    await shows(page, "#sites .status", "maintenance");
+    await shows(page, "#notices", "minictl maintenance off -p shop");
+    await click(page, "button", "Volumes");
+    assert.equal(await page.evaluate(() => document.activeElement.id), "volumes");
   });
 
   await step("a volume is backed up and drilled", async () => {

@@ -96,7 +96,8 @@ services:
     let small = Terminal::open(&cluster, 80, 24);
     let large = Terminal::open(&cluster, 200, 50);
     for terminal in [&small, &large] {
-        let screen = terminal.shows(&[
+        terminal.shows(&["shop_web  0/1 running"]);
+        let screen = terminal.press("Tab").shows(&[
             "All is well · 1 of 1 manager · 2 nodes",
             "waits for db healthy 0/1",
             " of 5:00",

@@ -194,6 +194,7 @@ fn line_for(host: &Host, verb: &str) -> String {
         .collect();
     line.push(match verb {
         "secret create" | "lab partition" | "cluster restore" | "volume restore" => "x",
+        "port-forward" => "80",
         "cluster upgrade" => "--reboot",
         "cluster join" => "--token x",
         "follow add" => "/x#main",

@@ -12,6 +12,7 @@ mod data;
 mod docker_api;
 mod edits;
 mod events;
+mod everyday;
 mod examples;
 mod files;
 mod follow;

@@ -101,7 +101,7 @@ function draw() {
   setIsHost(isHost);
   $("#board").hidden = $("#filter").hidden = $("#range").hidden = false;
   drawHeadline();
-  setText($("#nodes-title"), isHost ? "Containers" : "Nodes");
+  for (const title of ["#nodes-title", "[data-to='#machines']"]) setText($(title), isHost ? "Containers" : "Nodes");
   const filtered = $("#filter").value ? [...tasks.values()].filter(isShown).length : tasks.size;
   const example = isHost ? "minictl run -d nginx" : "minictl stack up -c compose.yaml NAME";
   $("#empty").hidden = filtered > 0;

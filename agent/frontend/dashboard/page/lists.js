@@ -1,11 +1,11 @@
-// The tables that are loaded when the viewer opens them: events, networks, secrets, a configuration.
+// The tables that are loaded when the viewer opens them: events, networks, secrets, deployments, a configuration.
 
 import { on, send } from "./connection.js";
 import { $, el, fillTable, setText, time } from "./dom.js";
 
 /** Requests by their <details> element. The server answers one at a time: the first. */
 const waiting = new Map();
-let subject = null, isHost = false;
+let subject = null, application, isHost = false;
 
 function sendFirst() {
   const [listing] = waiting.values();
@@ -15,7 +15,7 @@ function sendFirst() {
 function load(details) {
   if (!details.open) return;
   const { of } = details.dataset;
-  const options = { events: { hours: Number($("#hours").value), search: $("#event-search").value }, configuration: { subject } };
+  const options = { events: { hours: Number($("#hours").value), search: $("#event-search").value }, configuration: { subject }, deployments: { application } };
   waiting.set(details, { of, ...options[of] });
   setText(details.querySelector("p"), "Loading…");
   sendFirst();
@@ -33,6 +33,18 @@ export function offerConfiguration(next) {
   $("#configuration").open = false;
   $("#configuration table").replaceChildren();
   showAvailable();
+}
+
+/** Shows the deployments of another project or stack, or of none. */
+export function showDeployments(next) {
+  if (next === application) return;
+  application = next;
+  const details = $("#history");
+  waiting.delete(details);
+  details.querySelector("table").replaceChildren();
+  details.hidden = !application;
+  details.open = Boolean(application);
+  load(details);
 }
 
 export function setIsHost(value) {

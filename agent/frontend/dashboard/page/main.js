@@ -1,4 +1,4 @@
-// Logging in, the state of the connection, and the keys of the whole page.
+// Logging in, the state of the connection, the navigation, and the keys of the whole page.
 
 import "./board.js";
 import "./sites.js";
@@ -41,8 +41,27 @@ on("lost", (reason) => showStale(`${sentence(reason) || "The connection is lost.
 on("board", ({ stale, may_act }) => {
   showStale(stale && `${sentence(stale)} What you see is out of date. Trying again…`);
   $("#read-only").hidden = may_act;
-  $("#log-out").hidden = false;
+  $("#log-out").hidden = $("nav").hidden = false;
 });
+
+for (const button of document.querySelectorAll("nav button")) {
+  const section = $(button.dataset.to);
+  const follow = () => (button.hidden = section.hidden);
+  new MutationObserver(follow).observe(section, { attributeFilter: ["hidden"] });
+  follow();
+
+  button.onclick = () => {
+    // On a phone, the details have taken the place of the board.
+    if (!$("#board").checkVisibility()) {
+      history.pushState(null, "", location.pathname);
+      openFromAddress();
+    }
+    if (section.matches("details")) section.open = true;
+    section.tabIndex = -1;
+    section.focus({ preventScroll: true });
+    section.scrollIntoView();
+  };
+}
 
 $("#log-out").onclick = () => logOut("");
 $("#login").onsubmit = (event) => {

@@ -4,7 +4,7 @@
 import { ask } from "./actions.js";
 import { on, send } from "./connection.js";
 import { $, el, href, link, redraw, setText, time } from "./dom.js";
-import { offerConfiguration } from "./lists.js";
+import { offerConfiguration, showDeployments } from "./lists.js";
 import { showRecorded } from "./recorded.js";
 import { openShell } from "./shell.js";
 
@@ -68,6 +68,7 @@ on("no_panel", (reply) => {
 
 function draw(panel) {
   setText($("#panel-title"), panel.title);
+  showDeployments(panel.target?.stack);
   redraw($("#offers"), [panel.target, panel.offers, panel.shell], () => [
     ...panel.offers.map(({ label, action }) => el("button", { onclick: () => ask(panel.target, action) }, label)),
     panel.shell && el("button", { onclick: () => openShell(panel) }, "Shell"),

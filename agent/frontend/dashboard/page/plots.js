@@ -29,7 +29,11 @@ const day = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" 
 const timeLabel = (seconds) => (clock.format(1000 * seconds).match(/[1-9]/) ? clock : day).format(1000 * seconds);
 const TIME_TICKS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1440, 2880, 7200, 14400, 21600].map((minutes) => 60 * minutes);
 
-const inkOf = ({ label }, index) => (["failed", "limit", "OOM kills"].includes(label) ? "red" : ["blue", "green"][index]);
+/** Red is only for what has gone wrong, and green is left to the status. */
+function inkOf({ label, values }, index) {
+  if (["failed", "OOM kills"].includes(label)) return values.some(Boolean) ? "red" : "muted";
+  return label === "limit" ? "muted" : ["blue", "magenta"][index];
+}
 
 const colours = new Map();
 
@@ -147,7 +151,7 @@ class Figure {
       // The newest step may not have been recorded yet.
       const value = start ? line.values[index] : (line.values.at(-1) ?? line.values.at(-2) ?? null);
       const isUsed = !number || line.values.some((known) => known !== null);
-      return isUsed && el(`span.${inkOf(line, number)}`, {}, `${line.label} ${value === null ? "–" : FORMATS[unit](value)}`);
+      return isUsed && el(`span.${inkOf({ ...line, values: [value] }, number)}`, {}, `${line.label} ${value === null ? "–" : FORMATS[unit](value)}`);
     });
     this.caption.replaceChildren(el("b", {}, title), ...values.filter(Boolean));
     const labels = marks.filter((mark) => mark.time >= start && mark.time < start + step).map((mark) => mark.label);

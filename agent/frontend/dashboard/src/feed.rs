@@ -70,6 +70,8 @@ pub(crate) struct State {
     pub(crate) board: Board,
     /// The last list that an overview had.
     pub(crate) problems: Vec<Problem>,
+    /// On a manager, the problems of its own host.
+    pub(crate) host_problems: Vec<Problem>,
     /// `None` before the first overview.
     pub(crate) headline: Option<Headline>,
     /// Why the board is out of date; empty while it is live.
@@ -302,6 +304,7 @@ impl Dashboard {
             let sent_at = Timestamp::from_millis(overview.now_ms);
             state.clock_offset_ms = sent_at.as_millis() - now().as_millis();
             state.board.apply(overview);
+            state.host_problems = others.to_vec();
             let problems = state.problems.iter().chain(others);
             state.headline = Some(Headline::of(&state.board.objects, problems, sent_at));
             state.stale.clear();

@@ -50,10 +50,13 @@ impl Headline {
         };
         let problems = list.clone().filter(|problem| problem.needs_action());
         // Outdated images may be many, and must not crowd out what has just happened.
-        let events = list
-            .clone()
-            .filter(|problem| matches!(problem.kind, Kind::RolledBack | Kind::Incident));
-        let notices = events.chain(list.filter(|problem| problem.kind == Kind::Outdated));
+        let of_kinds = |kinds: &'static [Kind]| {
+            let all = list.clone();
+            all.filter(move |problem| kinds.contains(&problem.kind))
+        };
+        let notices = of_kinds(&[Kind::Maintenance])
+            .chain(of_kinds(&[Kind::RolledBack, Kind::Incident]))
+            .chain(of_kinds(&[Kind::Outdated]));
         let entry = |problem| Entry::of(objects, problem);
         Headline {
             text: parts.join(" · "),

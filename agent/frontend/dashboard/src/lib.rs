@@ -58,7 +58,8 @@ pub use logs::LogLine;
 pub use panel::Panel;
 pub use protocol::{Reply, Request};
 pub use recorded::{
-    Chart, Period, Plot, RequestFilter, RequestTables, ServiceUsage, SiteCard, Trends,
+    Chart, Load, Period, Plot, RequestFilter, RequestTables, ServiceUsage, SiteRow, SiteStatus,
+    Trends,
 };
 pub use session::{Access, Session};
 #[cfg(any(test, feature = "fuzz"))]

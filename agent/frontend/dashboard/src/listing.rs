@@ -29,6 +29,11 @@ pub enum Listing {
     Secrets,
     /// The certificates of a host. Those of a cluster are on the board.
     Certificates,
+    /// The deployments of an application, the newest first.
+    Deployments {
+        /// The name of the project or the stack.
+        application: String,
+    },
     /// All settings of a service or a container.
     Configuration {
         /// A service of a cluster, or a container of a host.
@@ -60,6 +65,14 @@ impl Listing {
             Listing::Networks => "network ls",
             Listing::Secrets => "secret ls",
             Listing::Certificates => "certificate ls",
+            Listing::Deployments { application } => {
+                let mut services = objects.services.values();
+                let is_known = services.any(|service| service.stack == *application);
+                if !is_known || application.contains(' ') {
+                    return Err(Error::Gone);
+                }
+                &format!("compose --project-name={application} history")
+            }
             Listing::Configuration { subject } => &match subject {
                 Subject::Service(id) if !is_host && objects.services.contains_key(id) => {
                     format!("service inspect {id}")
@@ -83,6 +96,9 @@ impl Listing {
             Listing::Networks => vec!["Name", "Driver", "Scope", "Subnet", "Internal"],
             Listing::Secrets => vec!["Name", "Created", "Updated"],
             Listing::Certificates => vec!["Names", "Services", "Issuer", "Expires", "Status"],
+            Listing::Deployments { .. } => {
+                vec!["Deployment", "Created", "Commit", "Changes", "Status"]
+            }
             Listing::Configuration { .. } => vec!["Setting", "Value"],
         };
         let mut lines = output.lines().collect::<Vec<_>>();

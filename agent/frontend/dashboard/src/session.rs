@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use crate::actions::{self, Action, Plan};
 use crate::board::Cursor;
 use crate::error::{Error, Result};
+use crate::feed::State;
 use crate::feed::{Dashboard, Viewer};
 use crate::listing::{Listing, Table};
 use crate::panel::{Panel, shorten_digests};
@@ -328,7 +329,10 @@ async fn panel(
 async fn send_trends(dashboard: Dashboard, period: Period, replies: mpsc::Sender<Reply>) {
     dashboard.loaded().await;
     let mut trends = Trends::default();
+    let mut state = dashboard.state();
+    let problem_count = |state: &State| state.headline.as_ref().map(|top| top.problem_count);
     loop {
+        let shown = problem_count(&state.borrow());
         match recorded::trends(&dashboard, period).await {
             Ok(current) => trends = current,
             Err(error) => {
@@ -338,7 +342,16 @@ async fn send_trends(dashboard: Dashboard, period: Period, replies: mpsc::Sender
         if replies.send(Reply::Trends(trends.clone())).await.is_err() {
             return;
         }
-        recorded::wait_for_next_frame().await;
+
+        // The status of a site must not lag behind the list of problems.
+        let problems_change = async {
+            tokio::time::sleep(PANEL_PAUSE).await;
+            drop(state.wait_for(|state| problem_count(state) != shown).await);
+        };
+        tokio::select! {
+            () = recorded::wait_for_next_frame() => {}
+            () = problems_change => {}
+        }
     }
 }
 

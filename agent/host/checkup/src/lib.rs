@@ -38,6 +38,7 @@ pub fn of_host(engine: &Engine, daemon: &Daemon) -> Vec<Problem> {
         Err(error) => problems.push(unchecked(&error)),
     }
     problems.extend(daemon.problem(is_node(engine.config())));
+    diagnosis::demote_consequences(&mut problems);
     problems
 }
 

@@ -139,6 +139,11 @@ impl Base {
         internal(&self.config, &["cleanup", id])
     }
 
+    /// `minictl`, with the options for the same containers.
+    pub(crate) fn minictl_command(&self) -> Vec<OsString> {
+        minictl(&self.config)
+    }
+
     /// `minictl internal` with this verb.
     pub(crate) fn internal_command(&self, verb: &str) -> Vec<OsString> {
         internal(&self.config, &[verb])
@@ -235,7 +240,7 @@ fn launcher(config: &Config) -> Vec<OsString> {
     vec![minirun, "detach".into(), "--cgroup-parent".into(), parent]
 }
 
-fn internal(config: &Config, words: &[&str]) -> Vec<OsString> {
+fn minictl(config: &Config) -> Vec<OsString> {
     let mut command: Vec<OsString> = vec![config.minictl.clone().into()];
     for (option, value) in [
         ("--data-root", config.data_root.as_os_str()),
@@ -245,6 +250,11 @@ fn internal(config: &Config, words: &[&str]) -> Vec<OsString> {
         command.push(option.into());
         command.push(value.to_owned());
     }
+    command
+}
+
+fn internal(config: &Config, words: &[&str]) -> Vec<OsString> {
+    let mut command = minictl(config);
     // Background processes inherit no environment.
     if let Some(file) = sys::debug_log::FILE.get() {
         command.push("--internal-debug-file".into());

@@ -172,6 +172,7 @@ mod volume;
 mod workspace;
 
 pub use config::Config;
+pub use container::access::DebugSpec;
 pub use container::attach::AttachClient;
 pub use container::exec::TrackedExec;
 pub use container::files::writable_layer::ContainerSize;

@@ -2,6 +2,7 @@
 //! their records, and runs while it is needed: see the crate `sites`.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::io::{self, BufReader, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -13,6 +14,7 @@ use diagnosis::{Kind, Object, Problem, Subject};
 use nix::poll::{PollFd, PollFlags, poll};
 use serde::Deserialize;
 use sys::background::StartingProcess;
+use sys::files::{self, Durable, if_there};
 
 use crate::base::Base;
 use crate::error::{Error, Result};
@@ -88,6 +90,37 @@ impl Sites<'_> {
     /// its predecessor. The file is removed with the container.
     pub fn trial_lock(&self, id: &str) -> PathBuf {
         self.base.layout.trial_lock(id)
+    }
+
+    /// Returns the page that [`Sites::set_maintenance_page`] has given a service.
+    pub fn maintenance_page(&self, service: &str) -> Result<Option<String>> {
+        let Some(path) = self.maintenance_file(service) else {
+            return Ok(None);
+        };
+        if_there(fs::read_to_string(&path)).map_err(Error::io("read", &path))
+    }
+
+    /// Makes the sites of a project's service answer with a page, or with `None`, serve again.
+    /// Returns when the ingress does so.
+    pub fn set_maintenance_page(&self, service: &str, page: Option<&str>) -> Result<()> {
+        let path = self.maintenance_file(service).ok_or_else(|| {
+            Error::Environment(format!("{service} is not a service of a project"))
+        })?;
+        let written = match page {
+            Some(page) => fs::create_dir_all(path.with_file_name(""))
+                .and_then(|()| files::replace(&path, page.as_bytes(), Durable::Yes)),
+            None => files::remove(&path).map(drop),
+        };
+        written.map_err(Error::io("write", &path))?;
+
+        self.problems().map(drop)
+    }
+
+    /// It is beside the records of the project's deployments, so that it goes with them.
+    fn maintenance_file(&self, service: &str) -> Option<PathBuf> {
+        let (project, service) = service.split_once('/')?;
+        let directory = self.base.config.deployments().join(project);
+        Some(directory.join(format!("{service}.maintenance")))
     }
 
     /// Opens the ports of this host's ingress in other firewalls.

@@ -64,7 +64,12 @@ fn sites_of_projects(engine: &Engine) -> Result<Vec<SiteInfo>, Error> {
         // A service with invalid labels is not served, and is in the list of problems.
         let rules = http::rules(&served.labels).unwrap_or_default();
         let sites = Site::on_ports(rules, &ports.collect());
-        all.extend(sites.iter().map(|site| SiteInfo::of(&served.service, site)));
+        let page = engine.sites().maintenance_page(&served.service)?;
+        for site in &sites {
+            let mut info = SiteInfo::of(&served.service, site);
+            info.is_in_maintenance |= page.is_some();
+            all.push(info);
+        }
     }
     all.sort();
     all.dedup_by(|one, other| one.key == other.key);

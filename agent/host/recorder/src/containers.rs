@@ -8,7 +8,7 @@ use engine::{
     Meter, RESTART_LABEL, Reading, SERVICE_NAME_LABEL,
 };
 use jiff::Timestamp;
-use telemetry::{Frame, Release, Usage};
+use telemetry::{Frame, MemoryGrowth, OomKill, Release, Start, Usage};
 
 use crate::error::Error;
 
@@ -45,9 +45,50 @@ pub(crate) struct ContainerSampler {
 struct Known {
     /// The change time of its record; `None` if an event says that it has to be read again.
     changed: Option<SystemTime>,
+    name: String,
     service: String,
     memory_limit_kib: Option<u64>,
+    /// It outlasts the run, because a kill may be reported after that.
+    memory: MemorySamples,
     run: Option<Run>,
+}
+
+impl Known {
+    /// Notes that a process of the container was just killed for lack of memory.
+    fn note_kill(&mut self, frame: &mut Frame) {
+        let kill = OomKill {
+            container: self.name.clone(),
+            limit_kib: self.memory_limit_kib,
+            growth: std::mem::take(&mut self.memory).growth,
+        };
+        frame.kills.insert(self.service.clone(), kill);
+    }
+}
+
+/// The memory of one container since its start or its last OOM kill.
+#[derive(Default)]
+struct MemorySamples {
+    /// The lowest sample, and the time since then.
+    lowest: Option<(u64, Duration)>,
+    growth: Option<MemoryGrowth>,
+}
+
+impl MemorySamples {
+    fn add(&mut self, kib: u64, elapsed: Duration) {
+        let (from_kib, took) = match self.lowest {
+            Some((lowest, since)) if lowest <= kib => (lowest, since + elapsed),
+            _ => (kib, Duration::ZERO),
+        };
+        self.lowest = Some((from_kib, took));
+
+        if self.growth.is_none_or(|growth| growth.to_kib < kib) {
+            self.growth = Some(MemoryGrowth {
+                from_kib,
+                to_kib: kib,
+                took,
+            });
+        }
+    }
 }
 
 struct Run {
@@ -92,6 +133,11 @@ impl ContainerSampler {
                     .zip(known.memory_limit_kib)
                     .map(|(sum, own)| sum + own);
                 add(usage, &before, &now, elapsed);
+
+                if now.cgroup.oom_kills > before.cgroup.oom_kills {
+                    known.note_kill(frame);
+                }
+                known.memory.add(now.cgroup.memory_bytes >> 10, elapsed);
             }
         }
         Ok(())
@@ -111,14 +157,32 @@ impl ContainerSampler {
                 let last = known.and_then(|known| known.run.as_ref()?.last);
                 if last.is_none_or(|last| last.cgroup.oom_kills == 0) {
                     frame.services.entry(service).or_default().oom_kills += 1;
+                    if let Some(known) = self.known.get_mut(&event.id) {
+                        known.note_kill(frame);
+                    }
                 }
             }
             "die" => {
                 self.ended.insert(event.id.clone());
             }
             "start" => {
-                if self.ended.remove(&event.id) || event.attributes.contains_key(RESTART_LABEL) {
-                    frame.services.entry(service).or_default().restarts += 1;
+                let is_restart =
+                    self.ended.remove(&event.id) || event.attributes.contains_key(RESTART_LABEL);
+                if is_restart {
+                    frame.services.entry(service.clone()).or_default().restarts += 1;
+                }
+                if let Some(known) = self.known.get_mut(&event.id) {
+                    known.memory = MemorySamples::default();
+                }
+
+                // A host may run thousands of short commands, each in a container of its own.
+                let is_notable = is_restart || !service.starts_with('/');
+                if is_notable && frame.starts.iter().all(|start| start.service != service) {
+                    frame.starts.insert(Start {
+                        time: event.time,
+                        service,
+                        is_restart,
+                    });
                 }
             }
             _ => return,
@@ -158,7 +222,9 @@ impl ContainerSampler {
                 });
             }
             let started = container.state.started_at;
-            let last = match earlier.and_then(|earlier| earlier.run) {
+            let (memory, earlier_run) =
+                earlier.map_or_else(Default::default, |known| (known.memory, known.run));
+            let last = match earlier_run {
                 Some(run) if run.started == started => run.last,
                 _ => (started > Some(self.began)).then(Reading::default),
             };
@@ -166,7 +232,9 @@ impl ContainerSampler {
             let meter = containers.meter(&container).ok();
             let known = Known {
                 changed: Some(changed),
+                name: container.final_name().to_owned(),
                 service,
+                memory,
                 memory_limit_kib: limit.map(|limit| limit.0 >> 10),
                 run: meter.map(|meter| Run {
                     started,

@@ -1,16 +1,17 @@
 //! Keeps the ingress in line with the containers and the certificates.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
+use diagnosis::maintenance::{self, Origin};
 use diagnosis::{Kind, Problem};
 use engine::docker::REPLACES_LABEL;
-use engine::{Container, Engine, Event, EventKind, Status, site_subject};
+use engine::{Container, Engine, Event, EventKind, HttpSite, Status, site_subject};
 use ingress::{Client, Config, Service, Source};
 use model::site::{Issuer, SiteKeys};
-use model::{SiteCertificate, http};
+use model::{Maintenance, SiteCertificate, http};
 use sys::lock::Lock;
 use sys::{background, files};
 use tokio::io::AsyncReadExt;
@@ -244,7 +245,8 @@ impl Controller<'_> {
         }
         let state = &self.certificates;
         for site in services::sites(&containers) {
-            let reason = match http::rules(&site.labels) {
+            let labels = self.served_labels(site, &mut problems);
+            let reason = match http::rules(&labels) {
                 Ok(sites) => {
                     let keys = SiteKeys::of(&sites, &state.issuer, |name| {
                         state.certificates.get(name)?.pair.clone()
@@ -273,6 +275,30 @@ impl Controller<'_> {
             problems.extend(certificate.services.iter().map(problem));
         }
         (config, problems)
+    }
+
+    /// Returns the labels of a site with its maintenance page, and adds the notice about that.
+    fn served_labels(
+        &self,
+        site: &HttpSite,
+        problems: &mut Vec<Problem>,
+    ) -> BTreeMap<String, String> {
+        let page = self.shared.engine.sites().maintenance_page(&site.service);
+        // A page that can't be read must not open the site.
+        let page = page.unwrap_or_else(|error| {
+            problems.push(problem(&site.service, &sys::error::chain(&error)));
+            Some(Maintenance::DEFAULT_PAGE.to_owned())
+        });
+
+        let origin = match site.service.split_once('/') {
+            Some((project, _)) if page.is_some() => Some(Origin::Command(project)),
+            _ => http::has_maintenance_page(&site.labels).then_some(Origin::Option),
+        };
+        let subject = site_subject(&site.service);
+        problems.extend(origin.map(|origin| maintenance::notice(subject, origin)));
+
+        let maintenance = page.map(|page| Maintenance { page });
+        http::with_maintenance(&site.labels, maintenance.as_ref())
     }
 
     async fn reconcile(&mut self) -> Result<Vec<Problem>, Error> {

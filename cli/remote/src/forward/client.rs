@@ -36,6 +36,10 @@ pub struct Forwarding {
     pub hangup: Hangup,
     /// The address of this machine at which it may show a web page.
     pub page: Option<SocketAddr>,
+    /// Whether it needs [`Caller::application`].
+    pub names_services: bool,
+    /// Whether the other host stands in for the one that was named.
+    pub is_for_stand_in: bool,
 }
 
 /// What happens to a forwarded command whose client has disappeared.
@@ -61,6 +65,11 @@ pub fn forward(host: &str, forwarding: Forwarding) -> Result<i32, Error> {
             .into_iter()
             .try_for_each(|named| named.offer(caller))
     })?;
+    if forwarding.names_services {
+        let names = Caller::default().application();
+        outbox.recording.application = names.map_err(|error| error.to_string()).transpose();
+    }
+    outbox.recording.is_for_stand_in = forwarding.is_for_stand_in;
     outbox.offers.share_logins = forwarding.shares_logins;
     outbox.offers.page = forwarding.page.map(|address| PageOffer {
         host: host.to_owned(),

@@ -50,8 +50,10 @@ impl ComposeCommand {
         let using = |purpose, services: &[String]| {
             Reach::host().naming([FileArgument::Project(project.files(purpose, services))])
         };
-        let on_application =
-            |files| Reach::host_or_cluster().naming([FileArgument::Project(files)]);
+        let on_application = |files| {
+            let reach = Reach::host_or_cluster().on_any_manager();
+            reach.naming([FileArgument::Project(files)])
+        };
         let selecting = || on_application(project.files(ProjectUse::Select, &[]));
         let starting = |services: &[String]| {
             on_application(project.files(ProjectUse::Start, services)).with_logins()

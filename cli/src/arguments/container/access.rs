@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::ArgAction;
 use spec::detach::DetachKeys;
 
-/// Run a command in a running container
+/// Run a command in a running container, or in a service of the compose file in this directory
 #[derive(Debug, clap::Args)]
 #[command(
     disable_help_flag = true,

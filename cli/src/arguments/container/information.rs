@@ -33,7 +33,7 @@ pub(crate) struct PsArgs {
     pub(crate) filters: Vec<String>,
 }
 
-/// Show the logs of a container
+/// Show the logs of a container, or of a service of the compose file in this directory
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl logs -f --tail 20 web")]
 pub(crate) struct LogsArgs {

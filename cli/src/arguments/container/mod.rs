@@ -46,3 +46,31 @@ pub(crate) enum ContainerCommand {
     Commit(CommitArgs),
     Prune(PruneArgs),
 }
+
+impl ContainerCommand {
+    /// Returns the names that may also be services of the application in the working directory.
+    pub(crate) fn service_operands(&self) -> Vec<&str> {
+        let names = match self {
+            Self::Logs(args) => std::slice::from_ref(&args.container),
+            Self::Top(args) => std::slice::from_ref(&args.container),
+            Self::Exec(args) => &args.container_and_command[..1],
+            Self::Start(args) if !args.attach && !args.interactive => &args.containers,
+            Self::Stop(args) => &args.containers,
+            Self::Restart(args) => &args.containers,
+            Self::Kill(args) => &args.containers,
+            Self::Pause(args) => &args.containers,
+            Self::Unpause(args) => &args.containers,
+            Self::Stats(args) => &args.containers,
+            Self::Cp(args) => {
+                let ends = [&args.source, &args.target].into_iter();
+                let names = ends.filter_map(|end| match remote::Place::of(end) {
+                    remote::Place::Container(name, _) => Some(name),
+                    _ => None,
+                });
+                return names.collect();
+            }
+            _ => &[],
+        };
+        names.iter().map(String::as_str).collect()
+    }
+}

@@ -10,6 +10,7 @@ use super::builder::BuilderCommand;
 use super::compose::ComposeArgs;
 use super::compose::lifecycle::{TopLevelDown, TopLevelUp};
 use super::container::{ContainerCommand, access, information, lifecycle};
+use super::everyday::{DebugArgs, MaintenanceCommand, PortForwardArgs};
 use super::follow::{FollowCommand, OutdatedArgs};
 use super::image::build::BuildArgs;
 use super::image::{ImageCommand, store};
@@ -47,8 +48,11 @@ Everyday commands:
   follow      Deploy each new commit of a Git branch
   outdated    List the services whose tag refers to a newer image
   ps          List containers
-  logs        Show the logs of a container
-  exec        Run a command in a running container
+  logs        Show the logs of a service or a container
+  exec        Run a command in a service or a container
+  debug       Open a shell with tools beside a service that has none
+  port-forward  Forward a local port to a service
+  maintenance Show visitors a maintenance page, or serve them again
   run         Create a container from an image and start it
   build       Build an image from a Dockerfile
   site        List sites with their requests per second, errors and latency
@@ -251,6 +255,9 @@ pub(crate) enum Command {
     Site(Noun<SiteCommand>),
     Requests(RequestsArgs),
     Why(WhyArgs),
+    Debug(DebugArgs),
+    PortForward(PortForwardArgs),
+    Maintenance(Noun<MaintenanceCommand>),
     Context(Noun<ContextCommand>),
     #[cfg(target_os = "linux")]
     Lab(Noun<LabCommand>),

@@ -42,6 +42,24 @@ pub(super) fn find(
     if_missing: IfMissing,
     invocation: &Invocation,
 ) -> Result<Application, Failure> {
+    let found = find_here(source, if_missing, invocation)?;
+
+    // It may be a project of the host that is off, with its data there.
+    let is_deployed_stack = matches!(&found, Application::Stack(stack) if stack.is_deployed());
+    if invocation.caller.meant_another_manager() && !is_deployed_stack {
+        return Err(Failure::new(format!(
+            "{} is not a stack of the cluster, so no other manager can act on it; wait for the host of the context, or name another one with -H",
+            source.name()?
+        )));
+    }
+    Ok(found)
+}
+
+fn find_here(
+    source: &ProjectSource,
+    if_missing: IfMissing,
+    invocation: &Invocation,
+) -> Result<Application, Failure> {
     let wants_project = source.args.local;
     if wants_project {
         invocation.require_local()?;
@@ -81,7 +99,7 @@ pub(super) fn find(
 fn warn_if_unknown(name: &str, known: &Known) {
     if matches!(known, Known::NothingOnManager | Known::NothingOnWorker) {
         warn(&format!(
-            "this node has no containers of {name}; it is no stack, and a project is only known to its own host"
+            "this node has no containers of {name}; it is not a stack, and a project is only known to its own host"
         ));
     }
 }

@@ -5,10 +5,12 @@ mod adopt;
 mod application;
 mod attach;
 mod build;
+pub(crate) mod by_name;
 mod commit;
 mod config;
 mod cp;
 mod create;
+pub(crate) mod debug;
 mod down;
 mod events;
 mod exec;
@@ -20,13 +22,16 @@ mod kill;
 mod list_images;
 mod logs;
 mod ls;
+pub(crate) mod maintenance;
 mod pause;
 mod plan;
 mod port;
+pub(crate) mod port_forward;
 mod printer;
 mod ps;
 mod pull;
 mod push;
+mod replica;
 mod restart;
 mod rm;
 mod rollback;
@@ -116,15 +121,19 @@ pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome
         _ => {}
     }
     args.settings.apply();
-    if let Some(if_missing) = args.command.if_missing() {
-        if !args.command.changes_nothing() {
+    run_verb(args.command, project, invocation)
+}
+
+fn run_verb(command: ComposeCommand, project: &ProjectSource, invocation: &Invocation) -> Outcome {
+    if let Some(if_missing) = command.if_missing() {
+        if !command.changes_nothing() {
             adopt::refuse_unfinished(project, invocation)?;
         }
         if let Application::Stack(stack) = application::find(project, if_missing, invocation)? {
-            return stack::perform(args.command, &stack, project, invocation);
+            return stack::perform(command, &stack, project, invocation);
         }
     }
-    match args.command {
+    match command {
         ComposeCommand::Up(args) => up::up(args, project, invocation),
         ComposeCommand::Down(args) => down::down(args, project, invocation),
         ComposeCommand::Ps(args) => ps::list(args, project, invocation),

@@ -31,6 +31,22 @@ impl ProjectSource {
         }
     }
 
+    /// Returns the application with this name. No files are read.
+    pub(super) fn named(name: String, caller: &Caller) -> Self {
+        let request = Request {
+            env: caller.variables(),
+            ..Request::default()
+        };
+        ProjectSource {
+            args: ProjectArgs {
+                project_name: Some(name),
+                ..ProjectArgs::default()
+            },
+            caller: caller.clone(),
+            request: request.into(),
+        }
+    }
+
     /// The files, if there are any, and the variables.
     pub(super) fn found(&self) -> Result<&Request, Failure> {
         if let Some(request) = self.request.get() {

@@ -56,6 +56,13 @@ pub(crate) fn list(args: PsArgs, invocation: &Invocation) -> Outcome {
         &view::COLUMNS
     };
     print(&listing(&rows, columns, format)?)?;
+
+    let is_task = |container: &engine::Container| container.own_label(engine::TASK_LABEL).is_some();
+    if format.is_none() && containers.iter().any(is_task) {
+        console::print_stderr(
+            "These are the containers of this node. `minictl compose ps` lists the tasks on all nodes.\n",
+        );
+    }
     Ok(0)
 }
 

@@ -112,9 +112,34 @@ pub(crate) fn explain<'a>(
         let failure = Failure::from(error);
         match is_absent.then(|| find(invocation, name)).flatten() {
             Some(found) => failure.with_advice(&advice(&found, verb, name)),
+            None if is_absent => match similar_name(name, invocation) {
+                Some(advice) => failure.with_advice(&advice),
+                None => failure,
+            },
             None => failure,
         }
     }
+}
+
+/// Returns advice if a container, or a service in the working directory, has a name like this.
+pub(crate) fn similar_name(name: &str, invocation: &Invocation) -> Option<String> {
+    let mut names = Vec::new();
+    if let Ok(Some(application)) = invocation.caller.application() {
+        if application.services.iter().any(|service| service == name) {
+            return Some(format!(
+                "{name} is a service of {}: see `minictl compose ps {name}`",
+                application.name
+            ));
+        }
+        names = application.services;
+    }
+    if let Ok(engine) = invocation.engine_without_heal() {
+        let containers = engine.containers().list(true).unwrap_or_default();
+        names.extend(containers.iter().map(|one| one.name().to_owned()));
+    }
+
+    let nearest = spec::suggest::nearest(name, names.iter().map(String::as_str))?;
+    (nearest != name).then(|| format!("did you mean `{nearest}`?"))
 }
 
 fn advice(found: &ClusterObject, verb: &str, name: &str) -> String {

@@ -53,6 +53,7 @@ pub(super) fn create(args: Args, mut contexts: Contexts) -> Outcome {
         host: args.endpoint,
         description: args.description,
         tls,
+        cluster: None,
     };
     check(&saved)?;
     contexts.contexts.insert(args.name.clone(), saved);

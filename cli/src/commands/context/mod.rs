@@ -87,6 +87,7 @@ pub(crate) fn perform(command: ContextCommand) -> Outcome {
                     host: "this host".to_owned(),
                     description: String::new(),
                     tls: None,
+                    cluster: None,
                 },
             );
             let all = std::iter::once(here).chain(contexts.contexts);

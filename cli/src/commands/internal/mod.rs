@@ -12,6 +12,7 @@ mod guard_pause;
 mod heal;
 mod health;
 pub(crate) mod inherit;
+mod managers;
 mod manual;
 mod resolver;
 mod retire;
@@ -51,6 +52,8 @@ pub(crate) enum InternalCommand {
     /// Run a command for the minictl at the other end of standard input and output
     Relay,
     Forwarded(forwarded::Args),
+    /// Print the other managers of this host's cluster
+    Managers,
     Manual(manual::Args),
     LabHost(crate::commands::lab::host::Args),
 }
@@ -81,6 +84,7 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
         InternalCommand::Forwarded(_) | InternalCommand::DeployCommit => {
             unreachable!("it is replaced by the command that it carries")
         }
+        InternalCommand::Managers => managers::list(invocation),
         InternalCommand::Manual(args) => manual::manual(&args),
         InternalCommand::LabHost(args) => crate::commands::lab::host::hold(args),
     }

@@ -92,6 +92,7 @@ pub(crate) fn exec(mut args: Args, invocation: &Invocation) -> Outcome {
         workdir: args.workdir,
         privileged: args.privileged,
         size: window().filter(|_| args.tty),
+        debug_image: String::new(),
     };
     run_session(&invocation.client()?, spec, None, &invocation.caller)
 }
@@ -211,7 +212,7 @@ fn passed_on(signal: Signal, tty: bool, raw: bool) -> Option<ExecInput> {
 
 /// Sends standard input. The thread ends with the process: a read from a terminal can't be
 /// interrupted.
-fn read_stdin(to: mpsc::Sender<ExecInput>) {
+pub(crate) fn read_stdin(to: mpsc::Sender<ExecInput>) {
     thread::spawn(move || {
         let mut buffer = vec![0; 16 << 10];
         loop {
@@ -234,7 +235,8 @@ fn read_stdin(to: mpsc::Sender<ExecInput>) {
     });
 }
 
-fn write(message: &ExecOutput) -> io::Result<()> {
+/// Prints the output in a message.
+pub(crate) fn write(message: &ExecOutput) -> io::Result<()> {
     if !message.stdout.is_empty() {
         let mut out = io::stdout().lock();
         out.write_all(&message.stdout)?;

@@ -73,6 +73,8 @@ pub(super) fn services(
         let subject = Subject::Service(Object::new(&service.id, &service.spec.name));
         let mut report = Report::of(subject, &list);
         report.title += &format!(": {}", replicas(view, service));
+        let stack = service.spec.labels.get(STACK_LABEL);
+        report.application = Some(stack.unwrap_or(&service.spec.name).clone());
         let telling = telling_task(&own);
         if let (Some(asked), Some(newest)) = (&asked_task, own.first()) {
             let state = current(newest, "", asked.node_is_down, Timestamp::now());

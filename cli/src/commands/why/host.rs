@@ -25,8 +25,14 @@ pub(super) fn containers(
         found.retain(|container| {
             let project = labels::get(container, labels::PROJECT);
             let service = labels::service(container);
-            let is_named = [project, service, &format!("{project}/{service}")].contains(&name);
-            is_named && !name.is_empty() && name != "/" && !labels::is_one_off(container)
+            let is_named = [project, service].contains(&name)
+                || ["/", "_"]
+                    .map(|joint| format!("{project}{joint}{service}"))
+                    .contains(&name.to_owned());
+            is_named
+                && !name.is_empty()
+                && !matches!(name, "/" | "_")
+                && !labels::is_one_off(container)
         });
     }
     if found.is_empty() && name.len() >= 4 {
@@ -81,6 +87,8 @@ fn report(engine: &Engine, list: &[Problem], container: &Container) -> Report {
     let subject = Subject::Container(Object::new(container.id(), container.name()));
     let mut report = Report::of(subject, list);
     report.title += &format!(": {}", status(container, Timestamp::now()));
+    let project = container.own_label(labels::PROJECT);
+    report.application = Some(project.unwrap_or(container.name()).to_owned());
     report.entries.extend(checkup::details(engine, container));
     let options = LogOptions {
         tail: Some(LOG_LINES),

@@ -4,6 +4,7 @@
 mod cluster;
 mod host;
 mod report;
+mod timeline;
 
 use std::collections::BTreeSet;
 
@@ -12,8 +13,10 @@ use remote::compose_files;
 use telemetry::{Names, Query};
 
 use crate::arguments::standalone::WhyArgs;
+use crate::commands::compose::by_name::full_name;
 use crate::commands::compose::stack_here;
-use crate::failure::{Failure, Outcome, print};
+use crate::commands::container::suggest::similar_name;
+use crate::failure::{Failure, Outcome, or_warn, print};
 use crate::invocation::Invocation;
 use crate::manager::not_in_cluster;
 use crate::problems;
@@ -27,12 +30,24 @@ const LOG_LINES: u64 = 10;
 pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
     let reports = match &args.name {
         // If it is no site either, the first failure says more.
-        Some(name) => reports(name, invocation)
-            .or_else(|failure| of_site(name, invocation).ok().flatten().ok_or(failure))?,
+        Some(name) => reports(&full_name(name.clone(), invocation), invocation)
+            .or_else(|failure| of_site(name, invocation).ok().flatten().ok_or(failure))
+            .map_err(|failure| match similar_name(name, invocation) {
+                Some(advice) => failure.with_advice(&advice),
+                None => failure,
+            })?,
         None => of_this_application(invocation)?,
     };
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
     print(&texts.join("\n"))?;
+
+    let since = args.since.as_deref();
+    if since.is_some() {
+        print(&timeline::describe(&reports, since, invocation)?)?;
+    } else if !reports.iter().all(Report::is_uneventful) {
+        let recent = timeline::describe(&reports, None, invocation);
+        print(&or_warn("what has happened lately", recent))?;
+    }
     Ok(i32::from(!reports.iter().all(Report::is_well)))
 }
 

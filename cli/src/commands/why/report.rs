@@ -10,6 +10,8 @@ pub(crate) struct Report {
     /// The object and its state, such as `container web: Up 2 minutes`.
     pub(super) title: String,
     pub(super) subject: Subject,
+    /// The name of its project or stack in the history, or else its own; `None` for a host.
+    pub(super) application: Option<String>,
     pub(super) entries: Vec<Problem>,
     /// The last lines of its log. They are printed only if it doesn't work.
     pub(super) log: Vec<String>,
@@ -26,6 +28,7 @@ impl Report {
             title: subject.to_string(),
             entries: list.iter().filter(concerns).cloned().collect(),
             subject,
+            application: None,
             log: Vec::new(),
         }
     }
@@ -37,17 +40,23 @@ impl Report {
         };
         !self.entries.iter().any(explains)
     }
+
+    /// Returns whether it is well, and nothing unusual is in its history either.
+    pub(super) fn is_uneventful(&self) -> bool {
+        self.is_well() && !self.has_incident()
+    }
+
+    fn has_incident(&self) -> bool {
+        let mut kinds = self.entries.iter().map(|entry| entry.kind);
+        kinds.any(|kind| kind == Kind::Incident)
+    }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.title)?;
         if self.is_well() {
-            let has_incident = self
-                .entries
-                .iter()
-                .any(|entry| entry.kind == Kind::Incident);
-            let but = if has_incident {
+            let but = if self.has_incident() {
                 " at the moment, but:"
             } else {
                 ""

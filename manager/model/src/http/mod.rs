@@ -3,6 +3,7 @@
 mod conflict;
 mod invalid_value;
 mod labels;
+mod maintenance;
 mod options;
 pub mod path;
 mod responses;
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 pub use conflict::{Conflict, Site};
 pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
+pub use maintenance::{InvalidPage, Maintenance, has_maintenance_page, with_maintenance};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
 pub use responses::ResponseCounts;
 pub use users::{UsersError, users};

@@ -127,7 +127,7 @@ impl RouteOptions {
             "maintenance" => {
                 self.maintenance = match value {
                     "false" => "",
-                    "true" => "This site is down for maintenance.",
+                    "true" => super::Maintenance::DEFAULT_PAGE,
                     page => page,
                 }
                 .to_owned()

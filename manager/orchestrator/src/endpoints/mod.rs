@@ -43,8 +43,10 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         Some(_) => published.cloned().collect(),
         None => Vec::new(),
     };
-    let labels = service.spec.labels.iter();
-    let options = labels.filter(|(name, _)| name.starts_with(OPTION_PREFIX));
+    let labels = http::with_maintenance(&service.spec.labels, service.maintenance.as_ref());
+    let options = labels
+        .iter()
+        .filter(|(name, _)| name.starts_with(OPTION_PREFIX));
     let options = options.map(|(name, value)| {
         if http::names_secret(name) {
             (name.clone(), secret(view, service, value))

@@ -1,4 +1,4 @@
-//! The rules of "Gates" in `docs/guides/services.md`; those that a plan decides are
+//! The rules of "Gates" in `docs/reference/services.md`; those that a plan decides are
 //! beside [`crate::stack`], the one that people see beside [`crate::status`].
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Rule 9 of "Gates" in `docs/guides/services.md`: how long a gate is waited for.
+//! Rule 9 of "Gates" in `docs/reference/services.md`: how long a gate is waited for.
 
 use std::time::Duration;
 

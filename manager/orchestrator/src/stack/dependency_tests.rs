@@ -1,4 +1,4 @@
-//! The rules of "Gates" in `docs/guides/services.md` that a plan decides.
+//! The rules of "Gates" in `docs/reference/services.md` that a plan decides.
 
 use model::DependencyCondition::{CompletedSuccessfully, Healthy, Started};
 use model::{

@@ -236,6 +236,16 @@ impl Service for Control {
             .map(Response::new)
     }
 
+    async fn set_maintenance(
+        &self,
+        request: Request<api::v1::SetMaintenanceRequest>,
+    ) -> Answer<ServiceReply> {
+        let id = request_id(&request)?;
+        services::set_maintenance(&self.0, &id, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
     async fn cancel_service(&self, request: Request<CancelServiceRequest>) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
         services::cancel(&self.0, &id, &request.get_ref().service)

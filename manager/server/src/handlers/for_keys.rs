@@ -73,6 +73,7 @@ impl KeyApi {
         Ok(match path.strip_prefix("/mini.v1.").unwrap_or_default() {
             "Control/DeployStack" => self.unary(request, Self::deploy).await,
             "Control/RollbackStack" => self.unary(request, Self::roll_back).await,
+            "Control/SetMaintenance" => self.unary(request, Self::set_maintenance).await,
             "Control/CompareFiles" => self.unary(request, Self::compare_files).await,
             "Control/GetStack" => self.unary(request, Self::stack).await,
             "Control/ListStacks" => self.unary(request, Self::stacks).await,
@@ -118,7 +119,10 @@ impl KeyApi {
         let path = request.uri().path();
         let (work, limit) = if path.ends_with("/DeployStack") || path.ends_with("/CompareFiles") {
             (RequestClass::Deployment, api::MAX_MESSAGE_BYTES)
-        } else if path.ends_with("/RollbackStack") || path.ends_with("/QueryHistory") {
+        } else if ["/RollbackStack", "/SetMaintenance", "/QueryHistory"]
+            .iter()
+            .any(|method| path.ends_with(method))
+        {
             (RequestClass::Deployment, MAX_QUESTION_BYTES)
         } else {
             (RequestClass::Question, MAX_QUESTION_BYTES)
@@ -244,6 +248,25 @@ impl KeyApi {
     async fn service(self, request: Request<GetServiceRequest>) -> Result<ServiceReply, Status> {
         let id = self.service_id(&request.get_ref().service)?;
         let mut reply = services::get(&self.manager, &id).await?;
+        if let Some(service) = &mut reply.service {
+            strip::service_for_key(&self.key, service);
+        }
+        Ok(reply)
+    }
+
+    async fn set_maintenance(
+        self,
+        request: Request<api::v1::SetMaintenanceRequest>,
+    ) -> Result<ServiceReply, Status> {
+        keys::check_stack(&self.key, &self.key.stack, true).map_err(status)?;
+        let id = request_id(&request)?;
+        let mut request = request.into_inner();
+        request.service = match self.service_id(&request.service)? {
+            id if id.is_empty() => return Err(Status::invalid_argument("no service given")),
+            id => id,
+        };
+
+        let mut reply = services::set_maintenance(&self.manager, &id, request).await?;
         if let Some(service) = &mut reply.service {
             strip::service_for_key(&self.key, service);
         }

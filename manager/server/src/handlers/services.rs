@@ -115,6 +115,24 @@ pub(crate) async fn approve(
     reply(manager, name_or_id, Vec::new())
 }
 
+pub(crate) async fn set_maintenance(
+    manager: &Manager,
+    request_id: &str,
+    request: api::v1::SetMaintenanceRequest,
+) -> Result<ServiceReply, Status> {
+    let maintenance = request.page.map(model::Maintenance::new).transpose();
+    let maintenance = maintenance.map_err(|error| Status::invalid_argument(error.to_string()))?;
+
+    manager
+        .change(request_id, |view| {
+            let mut service = model::Service::clone(changeable(view, &request.service)?);
+            service.maintenance.clone_from(&maintenance);
+            Ok(vec![store::Change::update(service)])
+        })
+        .await?;
+    reply(manager, &request.service, Vec::new())
+}
+
 pub(crate) async fn cancel(
     manager: &Manager,
     request_id: &str,

@@ -36,7 +36,7 @@ pub(crate) async fn exec(
     let spec = first
         .and_then(|first| first.spec)
         .ok_or_else(|| Status::invalid_argument("the first message must name the command"))?;
-    if spec.command.is_empty() {
+    if spec.command.is_empty() && spec.debug_image.is_empty() {
         return Err(Status::invalid_argument("no command given"));
     }
     let view = manager.read().await?;

@@ -178,7 +178,9 @@ fn sites(view: &View) -> Vec<SiteInfo> {
             site.ports.remove(&0);
             site.ports
                 .extend(ports.filter_map(|port| u16::try_from(port.published).ok()));
-            all.push(SiteInfo::of(&service.spec.name, &site));
+            let mut info = SiteInfo::of(&service.spec.name, &site);
+            info.is_in_maintenance |= service.maintenance.is_some();
+            all.push(info);
         }
     }
     all

@@ -1,7 +1,9 @@
 use std::time::Duration;
 
 use super::*;
-use crate::{DiskSpace, Frame, NodeResponse, QueryResponse, Release, SiteKey, Usage};
+use crate::{
+    DiskSpace, Frame, MemoryGrowth, NodeResponse, OomKill, QueryResponse, Release, SiteKey, Usage,
+};
 
 /// Records some minutes up to 14:10, and returns the findings. `fill` gets each frame with the
 /// seconds since its start.
@@ -165,35 +167,34 @@ fn some_failures_need_a_person_while_they_go_on() {
 }
 
 #[test]
-fn an_oom_kill_is_reported_with_the_growth_before_it() {
-    let found = findings(6, |frame, age| {
-        let usage = usage(frame);
-        let mib = if age > 50 { (400 - age as u64) / 5 } else { 8 };
-        usage.peak_memory_kib = mib << 10;
-        usage.memory_limit_kib = Some(70 << 10);
-        usage.oom_kills = u64::from(age == 50);
-    });
-    let expected = "incident: it ran out of memory at about 14:09 UTC (an OOM kill); \
-                    before that, its memory grew from 8MiB to 68MiB in 5m; its limit was 70MiB";
-    assert_eq!(found, [expected]);
-}
-
-#[test]
-fn samples_between_an_oom_kill_and_its_report_do_not_hide_the_growth() {
-    for (last_seen, has_growth) in [(70, true), (90, true), (200, false)] {
+fn an_oom_kill_has_the_numbers_of_its_container_and_not_those_of_all_replicas() {
+    for (from_mib, to_mib, expected) in [
+        (8, 190, "its memory grew from 8MiB to 190MiB in 5m"),
+        (90, 95, "it used at most 95MiB"),
+    ] {
         let found = findings(6, |frame, age| {
-            if age >= last_seen {
-                usage(frame).peak_memory_kib = (400 - age as u64) << 10;
-            } else if age <= 50 {
-                usage(frame).peak_memory_kib = 1024;
-                usage(frame).oom_kills = u64::from(age == 50);
+            usage(frame).peak_memory_kib = 300 << 10;
+            usage(frame).memory_limit_kib = Some(400 << 10);
+            if age == 50 {
+                usage(frame).oom_kills = 1;
+                let growth = MemoryGrowth {
+                    from_kib: from_mib << 10,
+                    to_kib: to_mib << 10,
+                    took: Duration::from_mins(5),
+                };
+                let kill = OomKill {
+                    container: "web.2".to_owned(),
+                    limit_kib: Some(200 << 10),
+                    growth: Some(growth),
+                };
+                frame.kills.insert("web".to_owned(), kill);
             }
         });
-        assert_eq!(
-            found[0].contains("grew from 40MiB"),
-            has_growth,
-            "{found:?}"
+        let expected = format!(
+            "incident: it ran out of memory at about 14:09 UTC in web.2 (an OOM kill); \
+             before that, {expected}; its limit was 200MiB"
         );
+        assert_eq!(found, [expected]);
     }
 }
 

@@ -3,8 +3,8 @@
 use diagnosis::Kind;
 use jiff::{SignedDuration, Timestamp};
 
-use super::finding::{Finding, between, clock, quoted};
-use crate::frame::{Frame, Usage};
+use super::finding::{Finding, clock, quoted};
+use crate::frame::{Frame, MemoryGrowth, OomKill, Usage};
 use crate::reply::{Reply, Step};
 use crate::text;
 
@@ -42,64 +42,70 @@ pub(super) fn oom_kills(service: &str, reply: &Reply, now: Timestamp) -> Option<
             .get(service)
             .map_or(0, |usage| usage.oom_kills)
     };
-    let up_to_last_kill = reply.nodes.iter().filter_map(|node| {
-        let frames = &node.answer.frames;
-        let last = frames.iter().rposition(|frame| kills_in(frame) > 0)?;
-        Some(&frames[..=last])
-    });
-    let frames = up_to_last_kill.max_by_key(|frames| frames.last().map(|frame| frame.start))?;
-    let time = clock(frames.last()?.start, now);
+    let last = reply
+        .frames()
+        .filter(|frame| kills_in(frame) > 0)
+        .max_by_key(|frame| frame.start)?;
+    let kill = last.kills.get(service);
+
+    let time = clock(last.start, now);
+    let place = kill.map_or_else(String::new, |kill| format!(" in {}", kill.container));
     let mut cause = match reply.frames().map(kills_in).fold(0, u64::saturating_add) {
-        1 => format!("it ran out of memory at about {time} (an OOM kill)"),
+        1 => format!("it ran out of memory at about {time}{place} (an OOM kill)"),
         count => format!(
-            "it ran out of memory {count} times in the last 24 hours (OOM kills), last at about {time}"
+            "it ran out of memory {count} times in the last 24 hours (OOM kills), last at about {time}{place}"
         ),
     };
-    cause.extend(memory_before_kill(service, frames));
+    cause.extend(kill.map(memory_before));
+
     Some(Finding {
         kind: Kind::Incident,
         cause,
         advice: format!(
-            "look for a leak; if it was at its limit, give it more memory, and otherwise free some on its host; `minictl stats --since 1m {}` shows what it uses now",
+            "{}; `minictl stats --since 1m {}` shows what it uses now",
+            kill.map_or(MORE_MEMORY, remedy),
             quoted(service.trim_start_matches('/'))
         ),
     })
 }
 
-/// Describes the memory between the kill in the last frame and the kill or restart before it.
-fn memory_before_kill(service: &str, frames: &[Frame]) -> Option<String> {
-    /// A kill is reported when the container has been cleaned up. Until then, samples find nothing.
-    const MAX_REPORT_DELAY: SignedDuration = SignedDuration::from_secs(30);
-    let reported = frames.last()?.start;
-    let mut run = Vec::new();
-    for (age, frame) in frames.iter().rev().enumerate() {
-        let Some(usage) = frame.services.get(service) else {
-            if reported.duration_since(frame.start) <= MAX_REPORT_DELAY {
-                continue;
-            }
-            break;
-        };
-        if usage.measured_ms > 0 {
-            run.push((frame.time_of_peak(usage), usage));
-        }
-        if age > 0 && (usage.oom_kills > 0 || usage.restarts > 0) {
-            break;
-        }
-    }
-    let (peak_time, peak) = run.iter().max_by_key(|(_, usage)| usage.peak_memory_kib)?;
-    let earlier = run.iter().filter(|(time, _)| time <= peak_time);
-    let (low_time, low) = earlier.min_by_key(|(_, usage)| usage.peak_memory_kib)?;
-    let mut words = String::new();
-    if low.peak_memory_kib < peak.peak_memory_kib / 4 * 3 {
-        words = format!(
+const MORE_MEMORY: &str =
+    "if it was at its limit, give it more memory, and otherwise free some on its host";
+
+/// Describes the memory of the container that was killed.
+fn memory_before(kill: &OomKill) -> String {
+    let usage = match kill.growth {
+        None => String::new(),
+        Some(growth) if has_grown(growth) => format!(
             "; before that, its memory grew from {} to {} in {}",
-            text::memory(low.peak_memory_kib),
-            text::memory(peak.peak_memory_kib),
-            between(*low_time, *peak_time)
-        );
+            text::memory(growth.from_kib),
+            text::memory(growth.to_kib),
+            spec::duration::rough(growth.took)
+        ),
+        Some(growth) => format!(
+            "; before that, it used at most {}",
+            text::memory(growth.to_kib)
+        ),
+    };
+
+    match kill.limit_kib {
+        Some(limit) => format!("{usage}; its limit was {}", text::memory(limit)),
+        None => format!("{usage}; it had no limit"),
     }
-    Some(match peak.memory_limit_kib {
-        Some(limit) => format!("{words}; its limit was {}", text::memory(limit)),
-        None => format!("{words}; it had no limit"),
-    })
+}
+
+/// Only memory that has crept up to its limit looks like a leak.
+fn remedy(kill: &OomKill) -> &'static str {
+    match (kill.growth, kill.limit_kib) {
+        (Some(growth), Some(limit)) if growth.to_kib < limit / 4 * 3 => {
+            "unless its host ran out, it took the rest within seconds: look for a large request or job, or give it more memory"
+        }
+        (Some(growth), Some(_)) if has_grown(growth) => "look for a leak, or give it more memory",
+        (_, None) => "its host ran out of memory: free some, or give its containers limits",
+        _ => MORE_MEMORY,
+    }
+}
+
+fn has_grown(growth: MemoryGrowth) -> bool {
+    growth.from_kib < growth.to_kib / 4 * 3
 }

@@ -158,6 +158,7 @@ pub(super) fn case(kind: Kind) -> Plan {
         Kind::Daemon => Excused("a node lags only after 30 s of an update; see bad_nodes.rs"),
         Kind::Log | Kind::Record | Kind::Setup | Kind::Unchecked => Excused("they are on the list of each host"),
         Kind::RolledBack => Excused("this notice has a test of its own"),
+        Kind::Maintenance => Excused("it is no fault; see services/everyday"),
         Kind::Follow | Kind::Outdated => Excused("they need a forge or a tag; see services/follow"),
         Kind::Slow | Kind::Incident => Excused("they need a history; see services/history.rs"),
         Kind::Starting | Kind::Stopped | Kind::Detail => Excused("notices are not in every view"),

@@ -132,6 +132,7 @@ impl Host {
             self.measure(&containers)?;
         }
         problems.extend(checkup::of_containers(&self.0.engine, &containers));
+        diagnosis::demote_consequences(&mut problems);
         let overview = summaries::overview(
             &engine::system::name(),
             lock(&self.0.meters).usage,

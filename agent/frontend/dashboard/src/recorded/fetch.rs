@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::feed::Dashboard;
 
 /// The most points of a plot on the first screen, and in a panel.
-const CARD_POINTS: u16 = 180;
+const ROW_POINTS: u16 = 90;
 const PANEL_POINTS: u16 = 360;
 
 /// Waits until the nodes have stored their next frame.
@@ -26,7 +26,7 @@ pub(crate) async fn wait_for_next_frame() {
 
 pub(crate) async fn trends(dashboard: &Dashboard, period: Period) -> Result<Trends> {
     let now = Timestamp::now();
-    let window = Window::plotted(period.time(now), now, CARD_POINTS);
+    let window = Window::plotted(period.time(now), now, ROW_POINTS);
     let last_minute = Window::whole(Period::Last(60).time(now), now);
     let (of_period, recent) = tokio::try_join!(
         dashboard.history(Query {
@@ -41,9 +41,11 @@ pub(crate) async fn trends(dashboard: &Dashboard, period: Period) -> Result<Tren
         }),
     )?;
     let state = dashboard.state();
-    let objects = &state.borrow().board.objects;
+    let state = state.borrow();
+    let problems: Vec<_> = state.problems.iter().chain(&state.host_problems).collect();
     Ok(Trends::of(
-        objects,
+        &state.board.objects,
+        &problems,
         &of_period,
         &Timeline::new(&of_period, &window),
         &recent.steps(&last_minute)[0],

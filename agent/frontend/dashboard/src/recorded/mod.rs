@@ -1,10 +1,11 @@
-//! Shows the history: the cards of sites, the plots of a subject, and its requests.
+//! Shows the history: the rows of sites, the plots of a subject, and its requests.
 
 mod fetch;
 mod period;
 mod plots;
 mod requests;
 mod scope;
+mod sites;
 mod trends;
 
 pub(crate) use fetch::{find_site, plots_of, requests_of, trends, wait_for_next_frame};
@@ -12,4 +13,5 @@ pub use period::Period;
 pub use plots::{Chart, Plot};
 pub use requests::{RequestFilter, RequestTables};
 pub(crate) use scope::service_named;
-pub use trends::{ServiceUsage, SiteCard, Trends};
+pub use sites::{Load, SiteRow, SiteStatus};
+pub use trends::{ServiceUsage, Trends};

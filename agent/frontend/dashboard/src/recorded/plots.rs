@@ -97,6 +97,10 @@ impl<'a> Timeline<'a> {
         Timeline { reply, steps }
     }
 
+    pub(super) fn steps(&self) -> &[Step<'a>] {
+        &self.steps
+    }
+
     /// Returns a chart with marks for the deployments of some services.
     pub(super) fn chart(&self, plots: Vec<Plot>, services: &Names) -> Chart {
         let releases = self.reply.releases().into_iter();

@@ -9,7 +9,7 @@ use telemetry::text;
 use super::board::{matches, stack_line};
 use super::line::{Column, Line, Target};
 use crate::details::last_backup;
-use crate::{Objects, ServiceUsage, SiteCard, Subject, Trends, printable};
+use crate::{Objects, ServiceUsage, SiteRow, SiteStatus, Subject, Trends, printable};
 
 /// The widest column of names.
 const MAX_NAME_WIDTH: usize = 40;
@@ -39,11 +39,24 @@ pub(super) fn list(objects: &Objects, trends: &Trends, filter: &str, order: Orde
 }
 
 fn sites(trends: &Trends, filter: &str) -> Column {
-    let mut sites: Vec<&SiteCard> = trends.sites.iter().collect();
+    let mut sites: Vec<&SiteRow> = trends.sites.iter().collect();
     sites.retain(|site| matches(filter, &[&site.name, &site.service_name]));
     let width = width_of(sites.iter().map(|site| &site.name));
-    let line = |site: &SiteCard| {
-        Line::new(format!("  {:width$}  {}", site.name, site.summary))
+
+    let line = |site: &SiteRow| {
+        let (status, colour) = match site.status {
+            SiteStatus::Down => ("✕ down", Color::DarkRed),
+            SiteStatus::Failing => ("✕ failing", Color::DarkRed),
+            SiteStatus::Errors => ("! errors", Color::DarkYellow),
+            SiteStatus::Stopped => ("■ stopped", Color::Reset),
+            SiteStatus::Maintenance => ("‖ maintenance", Color::DarkCyan),
+            SiteStatus::Up => ("● up", Color::DarkGreen),
+        };
+        Line::coloured(format!("  {status:13} "), colour)
+            .and(Line::new(format!(
+                "{:width$} {:>7} {:>5} errors  p99 {}",
+                site.name, site.rate, site.errors, site.p99
+            )))
             .leading_to(Target::Open(Subject::Site(site.name.clone())))
     };
     titled("Sites", sites.into_iter().map(line).collect())

@@ -85,7 +85,8 @@ fn head(node: &NodeSummary, width: usize) -> Column {
     let usage = node.usage.map(|usage| {
         let memory = percent(usage.memory_bytes, usage.memory_total_bytes);
         let disk = percent(usage.disk_bytes, usage.disk_total_bytes);
-        format!("cpu {}% mem {memory}% disk {disk}%", usage.cpu_percent)
+        // The second kind of space keeps a number with its label when the line is wrapped.
+        format!("cpu {}% mem {memory}% disk\u{a0}{disk}%", usage.cpu_percent)
     });
     let name =
         Line::bold(&node.name).and(Line::new(format!("{} v{}", state.trim_end(), node.version)));

@@ -64,6 +64,10 @@ pub async fn show(
         return io::stdout().flush();
     }
     session.handle(Request::Trends { period: PERIOD });
+    // Single containers are only among the tasks of their host.
+    if !state.objects.services.is_empty() {
+        state.page.view = state::View::Services;
+    }
     while let Some(arguments) =
         interact(&mut state, &mut session, &mut replies, &open_input).await?
     {

@@ -15,6 +15,7 @@ const MIN_COLUMN_WIDTH: usize = 26;
 const MAX_COLUMN_WIDTH: usize = 60;
 /// Problems and updates each take at most this part of the height.
 const TOP_SHARE: usize = 8;
+const MAX_PROBLEM_LINES: usize = 5;
 /// The maximum number of changes that a question lists.
 const PREVIEW_LINES: usize = 8;
 
@@ -201,12 +202,18 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
             .iter()
             .take(limit.saturating_sub(is_cut.into()));
         let more = headline.problem_count - problems.len();
-        lines.extend(
-            problems.map(|problem| Line::coloured(format!("✕ {}", problem.text), Color::DarkRed)),
-        );
+        for (index, problem) in problems.enumerate() {
+            let line = Line::coloured(format!("✕ {}", problem.text), Color::DarkRed);
+            // The first one gets room for its advice.
+            if index == 0 {
+                lines.extend(line.wrapped(width).into_iter().take(MAX_PROBLEM_LINES));
+            } else {
+                lines.push(line);
+            }
+        }
         lines.extend((more > 0).then(|| {
             Line::coloured(
-                format!("✕ {more} more; Tab lists the services"),
+                format!("✕ {more} more; see `minictl doctor`"),
                 Color::DarkRed,
             )
         }));

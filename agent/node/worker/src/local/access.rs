@@ -1,4 +1,4 @@
-//! Lists the processes of a task's container, and copies files from and to it.
+//! Lists the processes of a task's container, copies files from and to it, and reaches its ports.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Seek, Write};
@@ -33,6 +33,28 @@ pub(super) async fn processes(
         written.map_err(Failure::io("send", "the processes"))
     })
     .await
+}
+
+/// Relays a connection to a TCP port of a container.
+pub(super) async fn port(
+    engine: Arc<Engine>,
+    container: String,
+    number: u32,
+    input: mpsc::Receiver<ExecInput>,
+    output: mpsc::Sender<ExecOutput>,
+) -> Result<(), Failure> {
+    let port = u16::try_from(number);
+    let port = port.map_err(|_| Failure::Invalid(format!("{number} is not a valid port")))?;
+    let connect = move || engine.containers().connect_to_port(&container, port);
+    let connected = tokio::task::spawn_blocking(connect).await;
+    let stream = connected.map_err(|_| Failure::Interrupted("connecting to a container"))??;
+
+    let stream = stream
+        .set_nonblocking(true)
+        .and_then(|()| stream.set_nodelay(true))
+        .and_then(|()| tokio::net::TcpStream::from_std(stream))
+        .map_err(Failure::io("use", "the connection"))?;
+    crate::docker_socket::relay_stream(stream, input, output).await
 }
 
 /// Sends a file or directory of a container as a tar archive.

@@ -245,8 +245,29 @@ fn named(text: &str) -> Option<Signal> {
     Signal::try_from(spec::signal::parse(text).ok()?).ok()
 }
 
+/// Returns the command that carries a request out.
+pub(super) fn command(
+    engine: &engine::Engine,
+    container: &str,
+    spec: &api::v1::ExecSpec,
+) -> Result<Command, Failure> {
+    let containers = engine.containers();
+    if spec.debug_image.is_empty() {
+        return Ok(containers.exec_command(container, &request(spec))?);
+    }
+
+    let debug = engine::DebugSpec {
+        image: spec.debug_image.clone(),
+        command: spec.command.clone(),
+        tty: spec.tty,
+    };
+    let mut command = containers.debug_command(container, &debug)?;
+    command.env_remove("NOTIFY_SOCKET");
+    Ok(command)
+}
+
 /// The engine's form of a request.
-pub(super) fn request(spec: &api::v1::ExecSpec) -> engine::ExecSpec {
+fn request(spec: &api::v1::ExecSpec) -> engine::ExecSpec {
     let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let valued = spec.env.iter().filter(|entry| entry.contains('='));
     engine::ExecSpec {

@@ -479,14 +479,12 @@ impl Executor for EngineExecutor {
         input: mpsc::Receiver<ExecInput>,
         output: mpsc::Sender<ExecOutput>,
     ) -> Result<(), Failure> {
-        let request = exec::request(spec);
         let id = container.to_owned();
-        let takes_input = request.stdin;
-        let command =
-            move |inner: &Inner| Ok(inner.engine.containers().exec_command(&id, &request)?);
+        let own = spec.clone();
+        let command = move |inner: &Inner| exec::command(&inner.engine, &id, &own);
         let command = self.blocking("starting a process", command).await?;
         let terminal = spec.tty.then(|| spec.size.unwrap_or_default());
-        exec::run(command, terminal, takes_input, input, output).await
+        exec::run(command, terminal, spec.stdin || spec.tty, input, output).await
     }
 
     async fn access(
@@ -502,6 +500,7 @@ impl Executor for EngineExecutor {
             What::Processes(_) => access::processes(engine, id, output).await,
             What::CopyFrom(request) => access::copy_from(engine, id, request, output).await,
             What::CopyTo(request) => access::copy_to(engine, id, request, input, output).await,
+            What::Port(port) => access::port(engine, id, port.number, input, output).await,
             What::Streams(_) => {
                 let streams = self.0.streams.take(container).ok_or_else(|| {
                     Failure::Invalid("the streams of the command are gone".to_owned())

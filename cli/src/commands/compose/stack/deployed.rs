@@ -28,6 +28,21 @@ impl Stack {
         Stack { client, name, view }
     }
 
+    /// Whether the cluster has it.
+    pub(crate) fn is_deployed(&self) -> bool {
+        self.view.is_some()
+    }
+
+    /// Returns the connection to its cluster.
+    pub(crate) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Returns the ID of a service's first running task, or of the one with this number.
+    pub(crate) fn running_task(&self, name: &str, index: Option<u64>) -> Result<String, Failure> {
+        Ok(self.running(name, index)?.remove(0).task.id)
+    }
+
     /// Returns the services that are deployed.
     pub(super) fn deployed(&self) -> impl Iterator<Item = &Service> {
         let views = self.view.iter().flat_map(|view| &view.services);
@@ -35,7 +50,7 @@ impl Stack {
     }
 
     /// Returns the name that the files have for a service or task of the cluster.
-    pub(super) fn short_name<'a>(&self, full: &'a str) -> &'a str {
+    pub(crate) fn short_name<'a>(&self, full: &'a str) -> &'a str {
         let rest = full.strip_prefix(&self.name);
         rest.and_then(|rest| rest.strip_prefix('_')).unwrap_or(full)
     }
@@ -56,7 +71,7 @@ impl Stack {
     }
 
     /// Finds the services with these names, or all if there are none.
-    pub(super) fn services(&self, names: &[String]) -> Result<Vec<&Service>, Failure> {
+    pub(crate) fn services(&self, names: &[String]) -> Result<Vec<&Service>, Failure> {
         self.require_deployed()?;
         if names.is_empty() {
             return Ok(self.deployed().collect());

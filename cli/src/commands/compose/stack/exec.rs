@@ -127,5 +127,6 @@ fn describe(process: ProcessArgs, id: String, command: Vec<String>) -> ExecSpec 
         workdir: process.workdir.unwrap_or_default(),
         privileged: false,
         size: window().filter(|_| tty),
+        debug_image: String::new(),
     }
 }

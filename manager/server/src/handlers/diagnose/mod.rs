@@ -134,6 +134,7 @@ pub(super) fn of_service(
     problems.extend(traffic::check(manager, view, service, now));
     problems.extend(reports.entries_of_service(service));
     problems.extend(following::of_tag(view, service, now));
+    diagnosis::demote_consequences(&mut problems);
     problems
 }
 

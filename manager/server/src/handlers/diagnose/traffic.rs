@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use diagnosis::maintenance::{self, Origin};
 use diagnosis::ports::{self, Port, Transport};
 use diagnosis::{Kind, Problem};
-use model::{PortProtocol, PortSpec, Service, TaskState};
+use model::{PortProtocol, PortSpec, STACK_LABEL, Service, TaskState, http};
 use spec::Timestamp;
 use store::View;
 
@@ -39,6 +40,7 @@ pub(crate) fn check(
     if published.is_empty() {
         return problems;
     }
+    problems.extend(maintenance_notice(service));
     let hints = manager.dispatcher().requests().hints(service);
     problems.extend(hints.notices(&service_subject(service)));
     problems.extend(unreached_ports(manager, view, service, &published));
@@ -47,6 +49,16 @@ pub(crate) fn check(
         problems.extend(history.check(service_subject(service), &logs, now.since_epoch()));
     }
     problems
+}
+
+fn maintenance_notice(service: &Service) -> Option<Problem> {
+    let labels = &service.spec.labels;
+    let origin = match labels.get(STACK_LABEL) {
+        Some(stack) if service.maintenance.is_some() => Origin::Command(stack),
+        _ if http::has_maintenance_page(labels) => Origin::Option,
+        _ => return None,
+    };
+    Some(maintenance::notice(service_subject(service), origin))
 }
 
 fn target(port: &PortSpec) -> Option<Port> {

@@ -101,6 +101,11 @@ pub(super) async fn services(operator: &Operator<'_>) {
     }));
 
     // This service has neither an update nor data.
+    let request = api::v1::SetMaintenanceRequest {
+        service: SERVICE.into(),
+        page: Some("Soon".to_owned()),
+    };
+    send!(operator.set_maintenance(request));
     let request = ApproveServiceRequest {
         service: SERVICE.into(),
     };

@@ -1,0 +1,125 @@
+//! `minictl maintenance on` and `off`.
+
+use std::collections::BTreeMap;
+
+use api::v1::SetMaintenanceRequest;
+use model::Maintenance;
+use model::http::{self, Site};
+use project::labels;
+
+use super::application::{self, Application, IfMissing};
+use super::replica::source_of;
+use super::source::ProjectSource;
+use super::stack::Stack;
+use crate::arguments::everyday::MaintenanceCommand;
+use crate::failure::{Failure, Outcome, print};
+use crate::invocation::Invocation;
+
+/// A service that has sites.
+struct Served {
+    /// Its name in the files.
+    name: String,
+    /// Its ID in a cluster, or `PROJECT/SERVICE`.
+    id: String,
+    /// Whether its own options give it a maintenance page.
+    has_own_page: bool,
+}
+
+pub(crate) fn perform(command: MaintenanceCommand, invocation: &Invocation) -> Outcome {
+    let (sites, page) = match command {
+        MaintenanceCommand::On { sites, page } => {
+            let checked = Maintenance::new(page).map_err(|error| Failure::of(&error))?;
+            (sites, Some(checked.page))
+        }
+        MaintenanceCommand::Off { sites } => (sites, None),
+    };
+    let source = source_of(&sites.application, &sites.services, invocation)?;
+    let application = application::find(&source, IfMissing::FindsNothing, invocation)?;
+
+    let served = match &application {
+        Application::Stack(stack) => of_stack(stack, &sites.services)?,
+        Application::Project => of_project(&source, &sites.services, invocation)?,
+    };
+    check(&source.name()?, &sites.services, &served)?;
+
+    let mut code = 0;
+    for service in served {
+        match &application {
+            Application::Stack(stack) => set_in_cluster(stack, &service, page.clone())?,
+            Application::Project => {
+                let engine = invocation.engine_without_heal()?;
+                engine
+                    .sites()
+                    .set_maintenance_page(&service.id, page.as_deref())?;
+            }
+        }
+
+        let name = &service.name;
+        if page.is_some() {
+            print(&format!("{name} is in maintenance\n"))?;
+        } else if service.has_own_page {
+            code = Failure::new(format!(
+                "{name} stays in maintenance, because its site has the option `maintenance`; remove that, and run `minictl up -d`"
+            ))
+            .report();
+        } else {
+            print(&format!("{name} serves its visitors\n"))?;
+        }
+    }
+    Ok(code)
+}
+
+/// Fails unless each of the `named` services has a site, and at least one has.
+fn check(application: &str, named: &[String], served: &[Served]) -> Result<(), Failure> {
+    let is_served = |name: &&String| served.iter().any(|service| service.name == **name);
+    let subject = match named.iter().find(|name| !is_served(name)) {
+        Some(name) => format!("service {name}"),
+        None if served.is_empty() => application.to_owned(),
+        None => return Ok(()),
+    };
+    Err(Failure::new(format!(
+        "{subject} has no deployed site; a maintenance page needs `x-https`, or a port with `mode: http`"
+    )))
+}
+
+fn of_stack(stack: &Stack, names: &[String]) -> Result<Vec<Served>, Failure> {
+    let services = stack.services(names)?.into_iter();
+    let with_sites = services.filter(|service| !Site::served(&service.spec).is_empty());
+
+    let served = with_sites.map(|service| Served {
+        name: stack.short_name(&service.spec.name).to_owned(),
+        id: service.id.clone(),
+        has_own_page: http::has_maintenance_page(&service.spec.labels),
+    });
+    Ok(served.collect())
+}
+
+fn of_project(
+    source: &ProjectSource,
+    names: &[String],
+    invocation: &Invocation,
+) -> Result<Vec<Served>, Failure> {
+    let (_, containers) = source.replicas(names, invocation)?;
+
+    let mut by_id = BTreeMap::new();
+    for container in &containers {
+        if let Some(site) = &container.record.spec.http {
+            let served = Served {
+                name: labels::service(container).to_owned(),
+                id: site.service.clone(),
+                has_own_page: http::has_maintenance_page(&site.labels),
+            };
+            by_id.insert(&site.service, served);
+        }
+    }
+    Ok(by_id.into_values().collect())
+}
+
+fn set_in_cluster(stack: &Stack, service: &Served, page: Option<String>) -> Result<(), Failure> {
+    let request = SetMaintenanceRequest {
+        service: service.id.clone(),
+        page,
+    };
+    stack.client().set_maintenance(request)?;
+    Ok(())
+}
