@@ -59,7 +59,7 @@ MAKEFLAGS += --no-print-directory
     soak-dashboard fuzz
 
 help:
-	@echo 'make demo      Run containers, a cluster that loses its leader, and an update under load'
+	@echo 'make demo      Deploy with HTTPS on three nodes, update under visitors, and lose a node (TOUR=1: much more)'
 	@echo 'make shell     Open a shell on the host of the demo, to try things out'
 	@echo 'make build     Build the programs for a trial, into $(TARGET_DIR)/mini/debug'
 	@echo 'make deb       Build the optimised Debian package. With TRIAL=1, pack the programs of make build'
@@ -136,7 +136,7 @@ docs: build
 	@packaging/site $(DEV_BIN) $(TARGET_DIR)/site
 
 demo: demo-packages build
-	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run
+	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run $(if $(TOUR),tour)
 
 shell: demo-packages build
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' tests/demo/run shell

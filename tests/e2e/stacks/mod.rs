@@ -1,7 +1,7 @@
 //! End-to-end tests of stacks: deployment, dependencies, updates, rollbacks, removal, and failures
 //! of all of them.
 //!
-//! The rules for dependencies are those under "Gates" in `docs/guides/services.md`.
+//! The rules for dependencies are those under "Gates" in `docs/reference/services.md`.
 
 mod autoscaling;
 mod conditions;

@@ -2,6 +2,7 @@
 
 mod everyday;
 mod growing;
+mod tutorial;
 
 use std::fs;
 use std::time::Duration;
