@@ -13,12 +13,11 @@ use registries::auth::CredentialSource;
 use sys::error::at;
 
 use crate::answer::{self, Destination, Offers, Source};
-use crate::application::{self, ApplicationNames};
 use crate::checkout::Checkout;
 use crate::link::Link;
 use crate::tree::{self, Listing};
-use crate::wire::{self, CallerRequest, Recording};
-use crate::{Error, sops};
+use crate::wire::{self, ApplicationNames, CallerRequest, Recording};
+use crate::{Error, compose_files, sops};
 
 /// The name under which standard input is recorded.
 const STANDARD_INPUT: &str = "";
@@ -161,7 +160,9 @@ impl Caller {
     pub fn application(&self) -> Result<Option<ApplicationNames>, Error> {
         match &self.0 {
             Role::Server(sent, _) => sent.application.clone().transpose().map_err(Error::from),
-            Role::Local | Role::Client(_) | Role::Checkout(_) => application::read(self),
+            Role::Local | Role::Client(_) | Role::Checkout(_) => {
+                compose_files::application_names(self)
+            }
         }
     }
 

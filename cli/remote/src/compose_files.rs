@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use compose::{Request, Source};
 
+use crate::wire::ApplicationNames;
 use crate::{Caller, Error};
 
 /// Returns a request for the `given` files, or else for the default ones if there are any. It has
@@ -53,4 +54,26 @@ fn source(path: &Path, caller: &Caller) -> Result<Source, Error> {
         .read_input()
         .map_err(|error| Error::refused(format!("read standard input: {error}")))?;
     Ok(Source::Stdin(text))
+}
+
+/// Returns the names in the default compose files; `None` if there are none. Another host gets only
+/// these names, and none of the files.
+pub(crate) fn application_names(caller: &Caller) -> Result<Option<ApplicationNames>, Error> {
+    let found = request(&[], &[], None, caller)?;
+    if found.files.is_empty() {
+        return Ok(None);
+    }
+
+    let outline = Request {
+        profiles: vec!["*".to_owned()],
+        only_printed: true,
+        only_outline: true,
+        ..found
+    };
+    let (project, _) = compose::load_project(&outline).map_err(|error| Error::of(&error))?;
+    let services = project.services.into_iter().map(|service| service.name);
+    Ok(Some(ApplicationNames {
+        name: project.name,
+        services: services.collect(),
+    }))
 }

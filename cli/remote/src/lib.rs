@@ -18,7 +18,6 @@
 
 mod agent;
 mod answer;
-mod application;
 pub mod archive;
 pub mod binds;
 #[cfg(target_os = "linux")]
@@ -42,7 +41,6 @@ mod unpack;
 mod variables;
 mod wire;
 
-pub use application::ApplicationNames;
 pub use caller::Caller;
 pub use checkout::Checkout;
 pub use error::Error;
@@ -53,3 +51,4 @@ pub use forward::{Forwarding, Hangup, forward};
 pub use link::Link;
 pub use page::ShownPage;
 pub use place::Place;
+pub use wire::ApplicationNames;

@@ -32,12 +32,21 @@ pub(crate) struct Recording {
     /// The git commit of the project that the command deploys.
     pub(crate) commit: Option<String>,
     /// The application in the working directory, or why its files can't be read.
-    pub(crate) application: Option<Result<crate::ApplicationNames, String>>,
+    pub(crate) application: Option<Result<ApplicationNames, String>>,
     /// Whether the server stands in for the host that was named.
     pub(crate) is_for_stand_in: bool,
     /// The Dockerfiles and ignore files among the `files`. They can't use the caller's variables.
     #[serde(skip)]
     pub(crate) build_files: Vec<PathBuf>,
+}
+
+/// The names in the compose files of a directory.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ApplicationNames {
+    /// The name of the project or the stack.
+    pub name: String,
+    /// The names of its services, in all profiles.
+    pub services: Vec<String>,
 }
 
 /// A request of the command. Its paths must be those that the caller has offered.
