@@ -179,14 +179,11 @@ impl<'a> Writers<'a> {
 
         let began = Instant::now();
         self.tell_guard(&limit.as_millis().max(1).to_string())?;
-        let done = self
-            .records
+        let done = self.freeze_all().and_then(|frozen| work().map(|()| frozen));
+        let escaped = done
             .iter()
-            .try_for_each(|record| freeze(base, record))
-            .and_then(|()| work());
-        let escaped = self
-            .records
-            .iter()
+            .flatten()
+            .copied()
             .find(|record| status(base, &record.id) != Some(Status::Paused));
         let thawed = self.for_all(|record| release(base, &record.id));
         let took = began.elapsed();
@@ -203,6 +200,20 @@ impl<'a> Writers<'a> {
                 record.name
             )))
         })
+    }
+
+    /// Freezes the containers and returns them, without those that have ended meanwhile: these
+    /// write nothing any more, and can't start again before the snapshot is done.
+    fn freeze_all(&self) -> Result<Vec<&Record>> {
+        let mut frozen = Vec::new();
+        for record in &self.records {
+            let paused = freeze(self.base, record);
+            if has_processes(self.base, record)? {
+                paused?;
+                frozen.push(record);
+            }
+        }
+        Ok(frozen)
     }
 
     /// Goes on after a failure, and returns the first.
@@ -237,6 +248,12 @@ fn start_guard(base: &Base, records: &[Record]) -> io::Result<Option<PipeWriter>
         .stdin(input);
     sys::background::StartingProcess::spawn(&mut command)?.ready()?;
     Ok(Some(guard))
+}
+
+/// The status can't tell: it is `Running` until the monitor has recorded the exit.
+fn has_processes(base: &Base, record: &Record) -> Result<bool> {
+    let state = observe::state(&base.layout, &base.runtime, record)?;
+    Ok(state.pid.is_some())
 }
 
 fn status(base: &Base, id: &str) -> Option<Status> {
