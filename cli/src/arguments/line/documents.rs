@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 
 use super::CommandLine;
 
-/// The command lines of a document: after prompts and between backticks.
+/// The command lines of a document: in blocks, with or without a prompt, and between backticks.
 fn lines(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut in_block = false;
@@ -15,8 +15,9 @@ fn lines(text: &str) -> Vec<String> {
         if line.trim_start().starts_with("```") {
             in_block = !in_block;
         } else if in_block {
-            let typed = line.split_once("# ").or_else(|| line.split_once("$ "));
-            found.extend(typed.map(|(_, typed)| typed.to_owned()));
+            let prompted = line.split_once("# ").or_else(|| line.split_once("$ "));
+            found.extend(prompted.map(|(_, typed)| typed.to_owned()));
+            found.push(line.to_owned());
         } else {
             found.extend(line.split('`').skip(1).step_by(2).map(str::to_owned));
         }
