@@ -43,7 +43,7 @@ pub(crate) fn step(args: &PortForwardArgs, invocation: &Invocation) -> Outcome {
 /// connection, and any other error says nothing about a real request.
 fn check_access(client: &Client) -> Outcome {
     client.run(async {
-        let nothing = tokio_stream::empty::<ExecInput>();
+        let nothing = tokio_stream::once(ExecInput::default());
         match client.connection().access_task(nothing).await {
             Err(status) if status.code() == tonic::Code::PermissionDenied => {
                 Err(client.error(&status).into())
