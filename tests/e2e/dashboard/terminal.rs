@@ -177,3 +177,21 @@ services:
     small.press("q").shows(&["ended with 0"]);
     large.press("C-c").shows(&["ended with 0"]);
 }
+
+#[test]
+fn a_manager_shows_the_projects_of_its_host() {
+    let mut cluster = tests::cluster!(1, 0);
+    cluster.registry(&["node1"]);
+    let project =
+        format!("services: {{web: {{image: '{BUSYBOX}', init: true, command: sleep 600}}}}");
+    let file = cluster.host().write_file("blog.yaml", project);
+    let compose = format!("compose -p blog -f {}", file.display());
+    cluster.on("node1", format!("{compose} --local up -d")).ok();
+
+    cluster.on("node1", "ui").ok().has("blog-web-1");
+    let terminal = Terminal::open(&cluster, 200, 50);
+    terminal.shows(&["1 of 1 task", "blog", "web  1/1 running"]);
+
+    cluster.on("node1", format!("{compose} down")).ok();
+    terminal.shows(&["0 of 0 tasks", "No services."]);
+}

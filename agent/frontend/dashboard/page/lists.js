@@ -23,7 +23,10 @@ function load(details) {
 
 function showAvailable() {
   for (const details of document.querySelectorAll("[data-only]")) details.hidden = (details.dataset.only === "host") !== isHost;
-  $("#configuration").hidden = !(isHost ? subject?.task : subject?.service);
+  // A project has the settings in its containers, whose IDs are longer than those of tasks.
+  const isContainer = subject?.task?.length === 64;
+  const isOfCluster = subject?.service && !subject.service.includes("/");
+  $("#configuration").hidden = !isContainer && !isOfCluster;
 }
 
 /** Offers the configuration of another subject, or of none. */

@@ -127,7 +127,7 @@ pub(crate) fn offers(objects: &Objects, subject: &Subject) -> Vec<AvailableActio
 
 /// `None` if the action is not possible for the subject, or no longer.
 pub(crate) fn plan(objects: &Objects, subject: &Subject, action: Action) -> Option<Plan> {
-    let (name, step) = match (subject, objects.is_host()) {
+    let (name, step) = match (subject, objects.is_local(subject)) {
         (Subject::Task(id), true) => objects
             .tasks
             .get(id)
@@ -173,7 +173,7 @@ pub fn shell_arguments(objects: &Objects, subject: &Subject) -> Option<Vec<Strin
         return None;
     };
     let task = objects.tasks.get(id)?;
-    let verb: &[&str] = if objects.is_host() {
+    let verb: &[&str] = if objects.is_local(subject) {
         &["exec"]
     } else {
         &["service", "exec"]

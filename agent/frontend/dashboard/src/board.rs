@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
+use api::overview::Subject;
 use api::v1::{NodeSummary, Overview, RequestCount, ServiceSummary, TaskSummary, VolumeSummary};
 use model::CertificateSummary;
 
@@ -87,6 +88,23 @@ impl Objects {
         self.nodes.values().any(|node| node.role == "host")
     }
 
+    /// Whether a subject belongs to this host and not to a cluster. A manager may have projects.
+    pub fn is_local(&self, subject: &Subject) -> bool {
+        let is_of_project = match subject {
+            Subject::Service(id) => is_project_service(id),
+            Subject::Task(id) => {
+                let task = self.tasks.get(id);
+                task.is_some_and(|task| is_project_service(&task.service))
+            }
+            Subject::Stack(name) => {
+                let mut services = self.services.values();
+                services.any(|service| service.stack == *name && is_project_service(&service.id))
+            }
+            Subject::Node(_) | Subject::Site(_) | Subject::Volume(_) => false,
+        };
+        is_of_project || self.is_host()
+    }
+
     /// Adds an object to a message, or its ID to the removals.
     fn add_to(&self, id: &str, message: &mut Overview) {
         if let Some(task) = self.tasks.get(id) {
@@ -111,6 +129,11 @@ impl Objects {
             || self.volumes.contains_key(id)
             || self.certificates.contains_key(id)
     }
+}
+
+/// Whether this is the ID of a project's service, which is `PROJECT/SERVICE`.
+pub(crate) fn is_project_service(id: &str) -> bool {
+    id.contains('/')
 }
 
 fn merge<T: PartialEq>(

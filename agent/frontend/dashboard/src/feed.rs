@@ -24,6 +24,7 @@ use crate::error::{Error, Result};
 use crate::headline::Headline;
 use crate::host::Host;
 use crate::now;
+use crate::projects::{ShownProjects, projects_on};
 
 /// A leader that sends nothing for this long is taken for lost. It sends something every two
 /// seconds.
@@ -153,8 +154,14 @@ impl Dashboard {
         self.0.daemon.clone()
     }
 
-    /// This host, if the board shows its containers.
-    pub(crate) fn shown_host(&self) -> Option<&Host> {
+    /// This host, if a subject belongs to it and not to its cluster.
+    pub(crate) fn host_of(&self, subject: &Subject) -> Option<&Host> {
+        let is_local = self.0.state.borrow().board.objects.is_local(subject);
+        self.0.host.as_ref().filter(|_| is_local)
+    }
+
+    /// This host, if the board shows no cluster.
+    fn shown_host(&self) -> Option<&Host> {
         self.0
             .host
             .as_ref()
@@ -170,7 +177,7 @@ impl Dashboard {
                 .map(crate::details::of_volume)
                 .ok_or(Error::Gone);
         }
-        if let Some(host) = self.shown_host() {
+        if let Some(host) = self.host_of(subject) {
             return host.details(subject);
         }
         let mut control = api::control(self.daemon());
@@ -276,16 +283,41 @@ impl Dashboard {
                 own.send_replace(self.host_problems().await);
             }
         };
+        let (projects, mut first_projects) = watch::channel(Overview::default());
         let follow = async {
-            while let Some(overview) = answer(stream.message()).await? {
+            // The first screen may be the only one, so it waits for the projects.
+            let _ = first_projects.changed().await;
+
+            let mut shown = ShownProjects::default();
+            while let Some(mut overview) = answer(stream.message()).await? {
+                shown.add_to(&mut overview, &projects.borrow());
                 self.publish(overview, &own.borrow());
             }
             Err(Error::LeaderStopped)
         };
         tokio::select! {
             followed = follow => followed,
+            followed = self.follow_projects(&projects) => followed,
             () = check => Ok(()),
         }
+    }
+
+    /// Keeps `projects` at the projects of this manager's host. Returns only with an error.
+    async fn follow_projects(&self, projects: &watch::Sender<Overview>) -> Result<()> {
+        let Some(host) = &self.0.host else {
+            projects.send_replace(Overview::default());
+            return std::future::pending().await;
+        };
+
+        let mut client = HostClient::new(self.daemon());
+        let node = answer(client.get_host(GetHostRequest {}))
+            .await?
+            .into_inner();
+        let (_no_problems, others) = watch::channel(Vec::new());
+        host.follow(others, |overview| {
+            projects.send_replace(projects_on(&node.node_id, overview));
+        })
+        .await
     }
 
     async fn host_problems(&self) -> Vec<Problem> {

@@ -32,6 +32,7 @@ mod host_meter;
 mod listing;
 mod logs;
 mod panel;
+mod projects;
 mod protocol;
 mod recorded;
 mod session;

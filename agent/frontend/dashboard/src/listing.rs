@@ -56,10 +56,9 @@ impl Listing {
     /// The arguments of `minictl`, which prints JSON on each line. No text of the viewer gets into
     /// them, except an ID that is on the board.
     pub(crate) fn arguments(&self, objects: &Objects) -> Result<Vec<String>> {
-        let is_host = objects.is_host();
         let command = match self {
             Listing::Events { hours, .. } => {
-                let scope = if is_host { "local" } else { "swarm" };
+                let scope = if objects.is_host() { "local" } else { "swarm" };
                 &format!("events --since {hours}h --until 0s --filter scope={scope}")
             }
             Listing::Networks => "network ls",
@@ -74,10 +73,14 @@ impl Listing {
                 &format!("compose --project-name={application} history")
             }
             Listing::Configuration { subject } => &match subject {
-                Subject::Service(id) if !is_host && objects.services.contains_key(id) => {
+                Subject::Service(id)
+                    if !objects.is_local(subject) && objects.services.contains_key(id) =>
+                {
                     format!("service inspect {id}")
                 }
-                Subject::Task(id) if is_host && objects.tasks.contains_key(id) => {
+                Subject::Task(id)
+                    if objects.is_local(subject) && objects.tasks.contains_key(id) =>
+                {
                     format!("container inspect {id}")
                 }
                 _ => return Err(Error::Gone),

@@ -96,7 +96,7 @@ async fn read(
             subject = Subject::Service(service.id.clone());
         }
     }
-    match dashboard.shown_host() {
+    match dashboard.host_of(&subject) {
         Some(host) => host
             .logs(&subject, options.clone(), pieces.clone())
             .await

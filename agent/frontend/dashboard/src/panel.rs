@@ -41,7 +41,7 @@ impl Panel {
         objects: &Objects,
         may_act: bool,
     ) -> Panel {
-        let noun = match (subject, objects.is_host()) {
+        let noun = match (subject, objects.is_local(subject)) {
             (Subject::Node(_), false) => "Node",
             (Subject::Node(_), true) => "Host",
             (Subject::Stack(_), false) => "Stack",

@@ -6,7 +6,7 @@ use api::overview::Subject;
 use api::v1::ServiceSummary;
 use telemetry::{Names, Query, SiteInfo};
 
-use crate::board::Objects;
+use crate::board::{Objects, is_project_service};
 
 /// The part of the history that belongs to a subject.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(super) struct Scope {
 impl Scope {
     /// Returns `None` if the board doesn't have the subject, or that has no history.
     pub(super) fn of(objects: &Objects, subject: &Subject) -> Option<Scope> {
-        let name = |service| recorded_name(objects, service).to_owned();
+        let name = |service| recorded_name(service).to_owned();
         let mut scope = Scope::default();
         match subject {
             Subject::Node(id) => scope.node = Some(id.clone()),
@@ -65,8 +65,8 @@ impl Scope {
 }
 
 /// Returns the name that a service has in the history.
-pub(super) fn recorded_name<'a>(objects: &Objects, service: &'a ServiceSummary) -> &'a str {
-    if objects.is_host() {
+pub(super) fn recorded_name(service: &ServiceSummary) -> &str {
+    if is_project_service(&service.id) {
         &service.id
     } else {
         &service.name
@@ -78,5 +78,5 @@ pub(crate) fn service_named<'a>(objects: &'a Objects, name: &str) -> Option<&'a 
     objects
         .services
         .values()
-        .find(|service| recorded_name(objects, service) == name)
+        .find(|service| recorded_name(service) == name)
 }

@@ -26,7 +26,7 @@ pub struct SiteRow {
     pub service_name: String,
     /// That service, if the board has it.
     pub service: Option<Subject>,
-    /// What its visitors see.
+    /// The state of the site, as its visitors see it.
     pub status: SiteStatus,
     /// The requests per second, such as `12.0/s`. This and the next two are `–` if not known.
     pub rate: String,
@@ -115,8 +115,12 @@ impl SiteStatus {
     ) -> SiteStatus {
         let has = |wanted: &[Kind]| kinds.iter().any(|kind| wanted.contains(kind));
         let is_unserved = has(&[Kind::Site, Kind::Port]);
-        let is_impaired = has(&[Kind::Failing, Kind::Requests, Kind::Slow, Kind::Certificate]);
         let has_no_replica = service.is_some_and(|service| service.running == 0);
+        // The problem of a lost node stands for those of its services.
+        let misses_node =
+            has(&[Kind::Unreachable]) && (has_no_replica || failed_share >= NOTABLE_ERRORS);
+        let is_impaired =
+            misses_node || has(&[Kind::Failing, Kind::Requests, Kind::Slow, Kind::Certificate]);
 
         if site.is_in_maintenance && !has(&[Kind::Site]) {
             SiteStatus::Maintenance
@@ -166,6 +170,8 @@ mod tests {
             (false, 2, &[Kind::Requests], 0.9, SiteStatus::Down),
             (false, 1, &[Kind::Failing], 0.0, SiteStatus::Failing),
             (false, 0, &[Kind::Failing], 0.0, SiteStatus::Down),
+            (false, 0, &[Kind::Unreachable], 0.0, SiteStatus::Down),
+            (false, 2, &[Kind::Unreachable], 0.0, SiteStatus::Up),
             (false, 0, &[Kind::Stopped], 1.0, SiteStatus::Stopped),
             (true, 0, &[Kind::Failing], 0.0, SiteStatus::Maintenance),
         ] {

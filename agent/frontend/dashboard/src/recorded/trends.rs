@@ -60,10 +60,7 @@ impl Trends {
                 .services
                 .values()
                 .filter_map(|service| {
-                    Some((
-                        service.id.clone(),
-                        *usage.get(recorded_name(objects, service))?,
-                    ))
+                    Some((service.id.clone(), *usage.get(recorded_name(service))?))
                 })
                 .collect(),
             warnings: warnings(reply),

@@ -8,6 +8,7 @@ use telemetry::text;
 
 use super::board::{matches, stack_line};
 use super::line::{Column, Line, Target};
+use crate::board::is_project_service;
 use crate::details::last_backup;
 use crate::{Objects, ServiceUsage, SiteRow, SiteStatus, Subject, Trends, printable};
 
@@ -69,10 +70,11 @@ fn services(objects: &Objects, trends: &Trends, filter: &str, order: Order) -> C
         return vec![Line::new("No services.")];
     }
     services.sort_by_key(|service| (&service.stack, natural(&service.name)));
-    // Without the line of its project, the name of a host's service would be ambiguous.
-    let shows_id = order != Order::Name && objects.is_host();
-    let name =
-        |service: &ServiceSummary| printable(if shows_id { &service.id } else { &service.name });
+    // Without the line of its project, the name of a project's service would be ambiguous.
+    let name = |service: &ServiceSummary| {
+        let shows_id = order != Order::Name && is_project_service(&service.id);
+        printable(if shows_id { &service.id } else { &service.name })
+    };
     let width = width_of(services.iter().map(|service| name(service)));
     let line = |service: &ServiceSummary| {
         service_line(
