@@ -88,7 +88,7 @@ kinds! {
     Unreachable = "unreachable", Problem;
     /// A node waits for approval, was refused, or has to be removed.
     Membership = "membership", Problem;
-    /// A manager is missing.
+    /// Too few managers answer to elect a leader.
     Quorum = "quorum", Problem;
     /// Alerts or their heartbeat are not delivered.
     Webhook = "webhook", Problem;

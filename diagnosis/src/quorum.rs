@@ -2,16 +2,26 @@
 
 use crate::{Advice, Kind, Problem, Subject};
 
-/// Returns the problem if a manager is missing. Its kind is the same whether or not the others
-/// still have a quorum.
-pub fn check(managers: usize, reachable: usize) -> Option<Problem> {
-    let degraded = || {
-        let cause = fault_tolerance(managers, reachable);
-        let advice =
-            "bring the missing managers back, or replace them; `minictl cluster status` names them";
-        Problem::new(Subject::Cluster, Kind::Quorum, cause).with_advice(Advice::text(advice))
-    };
-    lost(managers, reachable).or_else(|| (reachable < managers).then(degraded))
+/// Says in a list of `problems` what it means that the managers with the IDs in `missing` don't
+/// answer. While the others have a quorum, that is a part of the problems of those nodes, so that
+/// one lost server is one alert.
+pub fn explain(problems: &mut Vec<Problem>, managers: usize, missing: &[&str]) {
+    let reachable = managers.saturating_sub(missing.len());
+    if let Some(lost) = lost(managers, reachable) {
+        problems.push(lost);
+        return;
+    }
+
+    for id in missing {
+        let own = problems.iter_mut().find(|problem| {
+            problem.subject.id() == Some(id)
+                && matches!(problem.kind, Kind::Unreachable | Kind::Membership)
+        });
+        if let Some(problem) = own {
+            let tolerance = fault_tolerance(managers, reachable);
+            problem.cause += &format!("; the cluster has {tolerance}");
+        }
+    }
 }
 
 /// Returns the problem if too few managers answer to elect a leader.
@@ -74,6 +84,17 @@ mod tests {
                     .contains(expected.unwrap_or_default())
             );
         }
+    }
+
+    #[test]
+    fn a_lost_manager_is_one_problem() {
+        let node = Subject::Node(crate::Object::new("n3", "node3"));
+        let mut problems = vec![Problem::new(node, Kind::Unreachable, "is down")];
+        explain(&mut problems, 3, &["n3"]);
+
+        let causes: Vec<&str> = problems.iter().map(|one| one.cause.as_str()).collect();
+        let expected = "is down; the cluster has 3 managers, quorum 2, no further manager may fail";
+        assert_eq!(causes, [expected]);
     }
 
     #[test]

@@ -158,6 +158,8 @@ fn a_task_waits_for_its_lost_node_and_every_view_says_so() {
         .has(reason)
         .has("service move --without-data db.1");
     on("doctor").code(1).has(reason);
+    let problems = on("doctor --format json").stdout;
+    assert_eq!(problems.matches(r#""Kind""#).count(), 1, "{problems}");
     on("ui").has("db.1 is waiting");
     on("service ls -f name=db").ok().has("0/1");
     assert_eq!(containers(&cluster, "node1"), [""; 0]);

@@ -88,7 +88,7 @@ fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
         cluster
             .on(other, "alert status")
             .stdout
-            .find("(quorum): firing")
+            .find("(unreachable): firing")
     });
     host.write_file("mode", "");
     cluster.on(other, "service rm early late").ok();

@@ -118,16 +118,9 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "",
             has_command: true,
         }),
+        Kind::Quorum => Excused("without a leader, the cluster has no list; see cluster/recovery"),
         Kind::Unreachable => Alone(Case {
             subject: "node3",
-            why: "node3",
-            words: "is down",
-            plant: "lab kill node3",
-            by_hand: "lab start node3",
-            has_command: false,
-        }),
-        Kind::Quorum => Alone(Case {
-            subject: "the cluster",
             why: "node3",
             words: "no further manager may fail",
             plant: "minictl node promote node2 node3

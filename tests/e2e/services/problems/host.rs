@@ -156,7 +156,7 @@ pub(super) fn case(kind: Kind) -> Plan {
         Kind::Quorum => {
             Excused("it is on a host's list only while the dashboard has no leader to follow")
         }
-        Kind::Maintenance => Excused("it is no fault; see services/everyday"),
+        Kind::Maintenance => Excused("it is a notice; see services/everyday"),
         Kind::Follow | Kind::Outdated => Excused("they need a forge or a tag; see services/follow"),
         Kind::Slow | Kind::Incident => Excused("they need a history; see services/history.rs"),
         Kind::Starting | Kind::Stopped | Kind::Detail => {

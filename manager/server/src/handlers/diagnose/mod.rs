@@ -69,7 +69,7 @@ pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> 
         problems.extend(of_node(manager, view, node, &live, &reports));
         shown.push(live);
     }
-    problems.extend(of_cluster(view, &shown));
+    add_of_cluster(&mut problems, view, &shown);
 
     for service in view.services().iter() {
         let status = status_of(view, service, now, &reports);
@@ -78,26 +78,32 @@ pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> 
             manager, view, service, &status, of_slot, &reports, now,
         ));
     }
+    diagnosis::attribute_to_nodes(&mut problems);
     problems
 }
 
-/// Returns the problems of the cluster as a whole.
-pub(super) fn of_cluster(view: &View, nodes: &[NodeView]) -> Vec<Problem> {
-    let is_manager =
-        |live: &&NodeView| live.node.as_ref().is_some_and(|node| node.member.is_some());
-    let managers = nodes.iter().filter(is_manager);
-    let reachable = managers.clone().filter(|live| live.reachable).count();
+/// Adds the problems of the cluster as a whole to those of its nodes.
+pub(super) fn add_of_cluster(problems: &mut Vec<Problem>, view: &View, nodes: &[NodeView]) {
+    let mut managers = 0;
+    let mut missing = Vec::new();
+    for live in nodes {
+        if let Some(node) = live.node.as_ref().filter(|node| node.member.is_some()) {
+            managers += 1;
+            if !live.reachable {
+                missing.push(node.id.as_str());
+            }
+        }
+    }
+    quorum::explain(problems, managers, &missing);
+
     let undelivered = view
         .alerting()
         .filter(|alerting| alerting.failing)
         .map(|alerting| Problem::new(Subject::Cluster, Kind::Webhook, &alerting.error));
-    quorum::check(managers.count(), reachable)
-        .into_iter()
-        .chain(undelivered)
-        .chain(exposure::check(view))
-        .chain(following::of_branches(view, now()))
-        .chain(crate::backup::scheduled::problems(view, now()))
-        .collect()
+    problems.extend(undelivered);
+    problems.extend(exposure::check(view));
+    problems.extend(following::of_branches(view, now()));
+    problems.extend(crate::backup::scheduled::problems(view, now()));
 }
 
 /// Returns the problems of a node. `live` is what the leader knows of it.

@@ -1,10 +1,12 @@
 //! Decides whether a node is missing, or short of space or memory. Pure.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use api::v1::{NodeUsage, NodeView};
 use diagnosis::{Advice, Kind, Problem};
-use model::{Availability, Node, NodeState};
+use model::{Availability, Node, NodeState, Service};
+use orchestrator::data;
 use spec::Timestamp;
 use store::View;
 
@@ -133,12 +135,38 @@ fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<
         // Its tasks are not affected.
         return Some(problem(Kind::Unreachable, &cause, advice));
     };
+    Some(unreachable.affecting(services_that_need(view, id)))
+}
+
+/// Returns the IDs of the services that have a task or their data on a node, and of those that
+/// depend on a service whose data is there.
+fn services_that_need(view: &View, node_id: &str) -> BTreeSet<String> {
     // A global service doesn't miss the task of a node that is gone.
     let stranded = view
-        .tasks_on(id)
+        .tasks_on(node_id)
         .filter(|task| task.is_wanted() && task.slot != 0);
-    let services: BTreeSet<String> = stranded.map(|task| task.service_id.clone()).collect();
-    Some(unreachable.affecting(services))
+    let mut services: BTreeSet<String> = stranded.map(|task| task.service_id.clone()).collect();
+
+    // A claim outlives its slot, and a service that runs completely doesn't miss it.
+    let lacks_task = |service: &&Arc<Service>| {
+        view.tasks_of(&service.id).any(|task| {
+            task.is_wanted() && (task.node_id == node_id || data::wait_of(view, task).is_some())
+        })
+    };
+    let owners: BTreeSet<&String> = view
+        .claims_on(node_id)
+        .filter_map(|claim| view.services().named(&claim.service_name))
+        .filter(lacks_task)
+        .map(|service| &service.spec.name)
+        .collect();
+
+    for service in view.services().iter() {
+        let mut needed = service.spec.depends_on.iter();
+        if owners.contains(&service.spec.name) || needed.any(|on| owners.contains(&on.service)) {
+            services.insert(service.id.clone());
+        }
+    }
+    services
 }
 
 /// Says why a node needs a token to return. A manager renews its certificate itself.

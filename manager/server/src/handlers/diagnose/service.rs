@@ -43,7 +43,12 @@ pub(super) fn check(
         let cause = format!(
             "it should have no tasks now; see its mode and constraints with `minictl service inspect --pretty {name}`"
         );
-        problems.push(entry(Kind::Detail, &cause));
+        let kind = if service.spec.is_job() {
+            Kind::Detail
+        } else {
+            Kind::Stopped
+        };
+        problems.push(entry(kind, &cause));
         return problems;
     }
     if let Some(problem) = failure(view, service, status, of_slot, now) {

@@ -94,13 +94,10 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
         }
         if std::mem::take(&mut sent.has_new_problems) || message.complete {
             let of_services = sent.service_problems.values().flatten();
-            message.problems = Some(
-                sent.node_problems
-                    .iter()
-                    .chain(of_services)
-                    .cloned()
-                    .collect(),
-            );
+            let all = sent.node_problems.iter().chain(of_services);
+            let mut list: Vec<Problem> = all.cloned().collect();
+            diagnosis::attribute_to_nodes(&mut list);
+            message.problems = Some(list.into_iter().collect());
         }
         permit.send(Ok(message));
         tokio::time::sleep(MIN_PAUSE.max(started.elapsed() * PAUSE_FACTOR)).await;
@@ -176,7 +173,7 @@ impl Sent {
             entries.extend(own);
             shown.push(live);
         }
-        entries.extend(diagnose::of_cluster(view, &shown));
+        diagnose::add_of_cluster(&mut entries, view, &shown);
         self.has_new_problems |= entries != self.node_problems;
         self.node_problems = entries;
         for volume in volumes::summaries(view) {
