@@ -23,6 +23,13 @@ impl Default for DetachKeys {
     }
 }
 
+impl DetachKeys {
+    /// Returns the keys of a session from which nobody can detach.
+    pub fn none() -> Self {
+        DetachKeys(Vec::new())
+    }
+}
+
 impl FromStr for DetachKeys {
     type Err = DetachKeysError;
 
@@ -69,6 +76,11 @@ impl Watcher {
     /// Appends the input for the container to `forward`. Returns whether the detach keys are
     /// complete. The start of a possible sequence is held back until the next key.
     pub fn feed(&mut self, typed: &[u8], forward: &mut Vec<u8>) -> bool {
+        if self.keys.0.is_empty() {
+            forward.extend_from_slice(typed);
+            return false;
+        }
+
         for &byte in typed {
             if byte != self.keys.0[self.matched] {
                 forward.extend_from_slice(&self.keys.0[..self.matched]);

@@ -139,11 +139,6 @@ impl Base {
         internal(&self.config, &["cleanup", id])
     }
 
-    /// `minictl`, with the options for the same containers.
-    pub(crate) fn minictl_command(&self) -> Vec<OsString> {
-        minictl(&self.config)
-    }
-
     /// `minictl internal` with this verb.
     pub(crate) fn internal_command(&self, verb: &str) -> Vec<OsString> {
         internal(&self.config, &[verb])

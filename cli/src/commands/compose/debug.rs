@@ -1,7 +1,6 @@
 //! `minictl debug`.
 
 use std::io::{IsTerminal, stdout};
-use std::os::unix::process::CommandExt;
 
 use api::v1::ExecSpec;
 use console::print_stderr;
@@ -10,8 +9,9 @@ use engine::DebugSpec;
 
 use super::replica::{self, Replica};
 use crate::arguments::everyday::DebugArgs;
+use crate::commands::container::debug::run_beside;
 use crate::commands::service::exec::{run_session, window};
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 pub(crate) fn debug(args: DebugArgs, invocation: &Invocation) -> Outcome {
@@ -41,9 +41,7 @@ pub(crate) fn debug(args: DebugArgs, invocation: &Invocation) -> Outcome {
                 command: args.command,
                 tty,
             };
-            let mut command = engine.containers().debug_command(&id, &spec)?;
-            invocation.caller.open_input(tty)?;
-            Err(Failure::new(format!("start minictl: {}", command.exec())))
+            run_beside(&engine, &id, spec, invocation)
         }
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod attach;
 pub(crate) mod commit;
 pub(crate) mod cp;
 pub(crate) mod create;
+pub(crate) mod debug;
 pub(crate) mod diff;
 mod each;
 pub(crate) mod exec;

@@ -3,6 +3,7 @@
 mod backup;
 mod check_branch;
 mod cleanup;
+mod debug;
 mod dial_stdio;
 mod finish;
 mod firewall;
@@ -35,6 +36,7 @@ pub(crate) enum InternalCommand {
     /// Deploy the commit that is described on standard input
     DeployCommit,
     Cleanup(cleanup::Args),
+    Debug(debug::Args),
     Finish(finish::Args),
     Heal(heal::Args),
     Backup(backup::Args),
@@ -63,6 +65,7 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
         InternalCommand::CheckBranch(args) => check_branch::check(&args, invocation),
         InternalCommand::CheckTags => follow::tags::check_cluster(invocation),
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, invocation),
+        InternalCommand::Debug(args) => debug::debug(args, invocation),
         InternalCommand::Backup(_) => backup::work(),
         InternalCommand::GuardPause(args) => guard_pause::guard(&args, invocation),
         InternalCommand::Finish(args) => finish::finish(&args, invocation),

@@ -55,16 +55,13 @@ impl Containers<'_> {
     /// Returns the command that runs a temporary container with the processes and the network of
     /// another one, whose files it finds in `/proc/1/root`. It reads standard input.
     pub fn debug_command(&self, name: &str, spec: &DebugSpec) -> Result<Command> {
-        let target = format!("container:{}", self.get(name)?.id());
-        let words = self.base.minictl_command();
+        let words = self.base.internal_command("debug");
 
         let mut command = Command::new(&words[0]);
         command
             .args(&words[1..])
-            .args(["--context", "default", "run", "--rm", "--interactive"])
             .args(spec.tty.then_some("--tty"))
-            .args(["--pid", &target, "--network", &target])
-            .args(["--cap-add", "SYS_PTRACE", "--", &spec.image])
+            .args(["--", self.get(name)?.id(), &spec.image])
             .args(&spec.command)
             .env("MINI_MINIRUN", &self.base.config.minirun);
         Ok(command)
