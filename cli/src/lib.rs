@@ -25,6 +25,7 @@ mod failure;
 mod invocation;
 #[cfg(target_os = "linux")]
 mod linux;
+mod maintenance_notes;
 mod manager;
 mod output;
 #[cfg(target_os = "linux")]

@@ -7,6 +7,7 @@ use project::{is_active, labels};
 use serde_json::{Value, json};
 
 use crate::arguments::compose::information::LsArgs;
+use crate::commands::container::ps::note_maintenance;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::filter;
@@ -22,7 +23,8 @@ const COLUMNS: Columns = Columns {
 };
 
 pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
-    let containers = invocation.engine()?.containers().list(true)?;
+    let engine = invocation.engine()?;
+    let containers = engine.containers().list(true)?;
     let mut projects: BTreeMap<&str, Vec<&Container>> = BTreeMap::new();
     for container in containers.iter().filter(|one| args.all || is_active(one)) {
         let name = labels::get(container, labels::PROJECT);
@@ -46,6 +48,10 @@ pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
         Some("json") => format!("{}\n", Value::Array(rows)),
         format => listing(&rows, &COLUMNS, format)?,
     })?;
+
+    if format.is_none() {
+        note_maintenance(&engine, &containers)?;
+    }
     Ok(0)
 }
 

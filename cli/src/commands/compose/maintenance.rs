@@ -44,18 +44,25 @@ pub(crate) fn perform(command: MaintenanceCommand, invocation: &Invocation) -> O
 
     let mut code = 0;
     for service in served {
-        match &application {
+        let late_nodes = match &application {
             Application::Stack(stack) => set_in_cluster(stack, &service, page.clone())?,
             Application::Project => {
                 let engine = invocation.engine_without_heal()?;
                 engine
                     .sites()
                     .set_maintenance_page(&service.id, page.as_deref())?;
+                Vec::new()
             }
-        }
+        };
 
         let name = &service.name;
-        if page.is_some() {
+        if !late_nodes.is_empty() {
+            code = Failure::new(format!(
+                "the change for {name} is stored, but {}; run this command again to wait for that",
+                late_nodes.join(", and ")
+            ))
+            .report();
+        } else if page.is_some() {
             print(&format!("{name} is in maintenance\n"))?;
         } else if service.has_own_page {
             code = Failure::new(format!(
@@ -115,11 +122,15 @@ fn of_project(
     Ok(by_id.into_values().collect())
 }
 
-fn set_in_cluster(stack: &Stack, service: &Served, page: Option<String>) -> Result<(), Failure> {
+/// Returns a sentence for each node that may not have applied it yet.
+fn set_in_cluster(
+    stack: &Stack,
+    service: &Served,
+    page: Option<String>,
+) -> Result<Vec<String>, Failure> {
     let request = SetMaintenanceRequest {
         service: service.id.clone(),
         page,
     };
-    stack.client().set_maintenance(request)?;
-    Ok(())
+    Ok(stack.client().set_maintenance(request)?.warnings)
 }

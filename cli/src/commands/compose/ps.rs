@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::arguments::compose::information::{PsArgs, STATES};
 use crate::commands::compose::source::ProjectSource;
+use crate::commands::container::ps::note_maintenance;
 use crate::commands::container::view;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -48,7 +49,8 @@ pub(super) const COLUMNS: Columns = Columns {
 
 pub(super) fn list(mut args: PsArgs, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     args.read_filters()?;
-    let mut containers = project.open(invocation)?.runner().containers()?;
+    let opened = project.open(invocation)?;
+    let mut containers = opened.runner().containers()?;
     project.check(&args.services, &containers)?;
     containers.retain(|container| args.shows(container));
     if !args.orphans
@@ -78,6 +80,10 @@ pub(super) fn list(mut args: PsArgs, project: &ProjectSource, invocation: &Invoc
         listing(&rows, &COLUMNS, args.format.as_deref())?
     };
     print(&text)?;
+
+    if !args.quiet && !args.only_services && args.format.is_none() {
+        note_maintenance(&opened.engine, &containers)?;
+    }
     Ok(0)
 }
 

@@ -11,6 +11,7 @@ use spec::duration::rough;
 
 use super::spec::port;
 use crate::failure::{Outcome, print};
+use crate::maintenance_notes::note_services;
 use crate::output::filter::{Filter, parse_all, passes};
 use crate::output::format::{Columns, listing};
 use crate::output::{joined, short_id};
@@ -55,6 +56,10 @@ pub(crate) fn show(mut views: Vec<ServiceView>, args: &ListingArgs) -> Outcome {
     }
     let rows: Vec<Value> = views.iter().map(row).collect();
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+
+    if args.format.is_none() {
+        note_services(views.iter().filter_map(|view| view.service.as_ref()));
+    }
     Ok(0)
 }
 

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
+use crate::maintenance_notes::note_services;
 use crate::output::age::ago;
 use crate::output::format::{Columns, listing};
 
@@ -49,6 +50,11 @@ pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
         return Ok(0);
     }
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
+
+    if args.format.is_none() {
+        let services = reply.stacks.iter().flat_map(|stack| &stack.services);
+        note_services(services.filter_map(|view| view.service.as_ref()));
+    }
     Ok(0)
 }
 

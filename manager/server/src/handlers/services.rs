@@ -1,5 +1,7 @@
 //! What people ask of services.
 
+use std::time::Duration;
+
 use api::v1::{
     CreateServiceRequest, ListServicesReply, MoveServiceRequest, RemoveServiceReply,
     RollbackServiceRequest, ServiceReply, ServiceView, UpdateServiceRequest,
@@ -8,6 +10,7 @@ use model::{Service, ServiceSpec};
 use orchestrator::{allocator, check, data, endpoints, service, stack, status, volumes};
 use spec::Timestamp;
 use store::{Change, EventObject, View};
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use super::find::{find, find_node, named};
@@ -15,6 +18,7 @@ use super::problems::{Problems, status_of};
 use super::request::check_size;
 use super::{certificates, storage, strip};
 use crate::clock::now;
+use crate::dispatcher::covered;
 use crate::manager::Manager;
 
 pub(crate) async fn create(
@@ -130,7 +134,30 @@ pub(crate) async fn set_maintenance(
             Ok(vec![store::Change::update(service)])
         })
         .await?;
-    reply(manager, &request.service, Vec::new())
+
+    let version = manager.replica().view().version();
+    let late = wait_for_nodes(manager, version).await;
+    let warnings = late
+        .iter()
+        .map(|node| format!("node {node} has not confirmed it yet"));
+    reply(manager, &request.service, warnings.collect())
+}
+
+/// Waits until the nodes that are up have programmed a version, and returns the names of those that
+/// have not done so in time.
+async fn wait_for_nodes(manager: &Manager, version: u64) -> Vec<String> {
+    const TIMEOUT: Duration = Duration::from_secs(5);
+    const INTERVAL: Duration = Duration::from_millis(20);
+
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        let view = manager.replica().view();
+        let missing = covered(manager, &view).missing(&view, version);
+        if missing.is_empty() || Instant::now() >= deadline {
+            return missing;
+        }
+        sleep(INTERVAL).await;
+    }
 }
 
 pub(crate) async fn cancel(

@@ -13,6 +13,7 @@ use crate::commands::compose::source::ProjectSource;
 use crate::commands::service::spec::port;
 use crate::commands::task::view::current;
 use crate::failure::{Outcome, print};
+use crate::maintenance_notes::note_services;
 use crate::output::age::{ago, moment_of};
 use crate::output::format::{Columns, listing};
 use crate::output::short_id;
@@ -62,6 +63,10 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
         listing(&rows.collect::<Vec<_>>(), &COLUMNS, format.as_deref())?
     };
     print(&text)?;
+
+    if !quiet && !only_services && format.is_none() {
+        note_services(stack.deployed());
+    }
     Ok(0)
 }
 
