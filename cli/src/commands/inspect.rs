@@ -5,6 +5,7 @@ use engine::{Engine, ErrorKind};
 use serde_json::Value;
 
 use crate::arguments::standalone::InspectArgs;
+use crate::commands::container::suggest::with_similar_name;
 use crate::commands::{config, container, image, network, node, secret, service, task, volume};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
@@ -61,7 +62,13 @@ pub(crate) fn inspect(args: InspectArgs, invocation: &Invocation) -> Outcome {
             }
             return Ok(found);
         }
-        in_cluster(name)?.ok_or_else(|| Failure::new(format!("no such {what}: {name}")))
+        in_cluster(name)?.ok_or_else(|| {
+            let failure = Failure::new(format!("no such {what}: {name}"));
+            match noun {
+                None | Some("container") => with_similar_name(failure, name, invocation),
+                Some(_) => failure,
+            }
+        })
     })
 }
 

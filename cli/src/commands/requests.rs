@@ -10,6 +10,7 @@ use telemetry::requests::{Group, GroupBy, MAX_LISTED, RETENTION, Request, Reques
 use telemetry::{Names, NodeResponse, Query, Reply, Traffic, text};
 
 use crate::arguments::site::{Field, RequestsArgs};
+use crate::commands::container::suggest::with_similar_name;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing};
@@ -74,9 +75,8 @@ pub(crate) fn requests(args: &RequestsArgs, invocation: &Invocation) -> Outcome 
     if let Some(site) = &args.site
         && !is_known(&recorded, &query, &reply)?
     {
-        return Err(
-            format!("no such site, and no requests for it: {site}; see `minictl site ls`").into(),
-        );
+        let text = format!("no such site, and no requests for it: {site}; see `minictl site ls`");
+        return Err(with_similar_name(Failure::new(text), site, invocation));
     }
     let limit = usize::from(args.limit);
     let has_more = match args.by {

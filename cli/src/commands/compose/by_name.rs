@@ -3,9 +3,12 @@
 //! In the directory of an application, `minictl logs web` means `minictl compose logs web`, unless
 //! a container has exactly that name. A service goes before the beginning of an ID, as `db` may be.
 
+use engine::{Container, Status};
+use project::labels;
 use remote::ApplicationNames;
 use spec::suggest::did_you_mean;
 
+use super::application::{self, Application, IfMissing};
 use super::run_verb;
 use super::source::ProjectSource;
 use crate::arguments::compose::ComposeCommand;
@@ -41,7 +44,38 @@ pub(crate) fn perform(mut command: ContainerCommand, invocation: &Invocation) ->
 
     Settings::default().apply();
     let source = ProjectSource::named(application.name, &invocation.caller);
+    require_containers(&command, &source, invocation)?;
     run_verb(for_services(command, invocation)?, &source, invocation)
+}
+
+/// Fails if a verb would find nothing to act on in a project. Compose accepts that silently, but
+/// the verbs of containers don't.
+fn require_containers(
+    command: &ContainerCommand,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Result<(), Failure> {
+    let (fits, lack): (fn(&Container) -> bool, _) = match command {
+        ContainerCommand::Stop(_) => (|_| true, "has no container"),
+        ContainerCommand::Kill(_) => (project::is_active, "is not running"),
+        ContainerCommand::Pause(_) => (|one| one.state.status == Status::Running, "is not running"),
+        ContainerCommand::Unpause(_) => (|one| one.state.status == Status::Paused, "is not paused"),
+        _ => return Ok(()),
+    };
+    if let Application::Stack(_) = application::find(source, IfMissing::FindsNothing, invocation)? {
+        return Ok(());
+    }
+
+    let containers = source.open(invocation)?.runner().containers()?;
+    for service in command.service_operands() {
+        let mut own = containers
+            .iter()
+            .filter(|one| labels::service(one) == service);
+        if !own.any(fits) {
+            return Err(Failure::new(format!("service {service} {lack}")));
+        }
+    }
+    Ok(())
 }
 
 /// Returns `APPLICATION_SERVICE` for a service in the working directory, and any other name as it
@@ -92,17 +126,24 @@ fn application_of(
     let is_service = |name: &&str| application.services.iter().any(|known| known == name);
     let (services, unknown): (Vec<&str>, Vec<&str>) = others.into_iter().partition(is_service);
     match (services.first(), containers.first(), unknown.first()) {
+        // Only the cluster can be reached through the daemon of another host.
+        (None, _, Some(name)) if !invocation.is_local() => Err(no_such_service(&application, name)),
         (None, ..) => Ok(None),
         (Some(_), None, None) => Ok(Some(application)),
         (Some(service), Some(container), _) => Err(Failure::new(format!(
             "{service} is a service and {container} is a container; use one command for each"
         ))),
-        (Some(_), None, Some(name)) => Err(Failure::new(format!(
-            "{} has no service {name}{}",
-            application.name,
-            did_you_mean(name, application.services.iter().map(String::as_str))
-        ))),
+        (Some(_), None, Some(name)) => Err(no_such_service(&application, name)),
     }
+}
+
+/// The failure for a name that the files of an application don't have.
+pub(super) fn no_such_service(application: &ApplicationNames, name: &str) -> Failure {
+    Failure::new(format!(
+        "{} has no service {name}{}",
+        application.name,
+        did_you_mean(name, application.services.iter().map(String::as_str))
+    ))
 }
 
 fn is_short_id(name: &str) -> bool {

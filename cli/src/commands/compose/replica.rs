@@ -1,10 +1,9 @@
 //! Finds the application or the replica that `debug`, `port-forward` and `maintenance` act on.
 
 use engine::Engine;
-use spec::suggest::did_you_mean;
 
 use super::application::{self, Application, IfMissing};
-use super::by_name::is_container;
+use super::by_name::{is_container, no_such_service};
 use super::source::ProjectSource;
 use super::stack::Stack;
 use crate::arguments::everyday::{ApplicationArgs, ReplicaArgs};
@@ -61,11 +60,7 @@ pub(super) fn source_of(
     })?;
     let known = &application.services;
     if let Some(name) = services.iter().find(|name| !known.contains(name)) {
-        return Err(Failure::new(format!(
-            "{} has no service {name}{}",
-            application.name,
-            did_you_mean(name, known.iter().map(String::as_str))
-        )));
+        return Err(no_such_service(&application, name));
     }
     Ok(ProjectSource::named(application.name, caller))
 }

@@ -9,6 +9,7 @@ use engine::{CopyOptions, Engine};
 use remote::{Caller, Place};
 use spec::units;
 
+use super::suggest;
 use crate::archive_file;
 use crate::arguments::container::access::{CopyArgs, CpArgs};
 use crate::failure::{Failure, Outcome};
@@ -17,8 +18,16 @@ use crate::invocation::Invocation;
 pub(crate) fn copy(args: CpArgs, invocation: &Invocation) -> Outcome {
     let source = Place::of(&args.source);
     let target = Place::of(&args.target);
+    let engine = invocation.engine()?;
+    for place in [&source, &target] {
+        if let Place::Container(name, _) = place {
+            let found = engine.containers().get(name);
+            found.map_err(suggest::explain(invocation, "cp", name))?;
+        }
+    }
+
     args.options
-        .copy(&invocation.engine()?, source, target, &invocation.caller)?;
+        .copy(&engine, source, target, &invocation.caller)?;
     Ok(0)
 }
 

@@ -3,12 +3,16 @@
 use engine::ChangeKind;
 
 use crate::arguments::container::information::DiffArgs;
+use crate::commands::container::suggest::explain;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
 pub(crate) fn diff(args: DiffArgs, invocation: &Invocation) -> Outcome {
+    let name = &args.container;
+    let changes = invocation.engine()?.containers().changes(name);
+
     let mut text = String::new();
-    for change in invocation.engine()?.containers().changes(&args.container)? {
+    for change in changes.map_err(explain(invocation, "diff", name))? {
         let letter = match change.kind {
             ChangeKind::Added => 'A',
             ChangeKind::Changed => 'C',

@@ -39,6 +39,18 @@ const CLUSTER_COMMANDS: &[(&str, &str, &str, &str)] = &[
         "stack services {}",
     ),
     (
+        "cp",
+        "service exec {} cat FILE",
+        "service exec {} cat FILE",
+        "stack services {}",
+    ),
+    (
+        "diff",
+        "service ps {}",
+        "service ps {service}",
+        "stack ps {}",
+    ),
+    (
         "top",
         "service exec {} ps",
         "service exec {} ps",
@@ -112,17 +124,21 @@ pub(crate) fn explain<'a>(
         let failure = Failure::from(error);
         match is_absent.then(|| find(invocation, name)).flatten() {
             Some(found) => failure.with_advice(&advice(&found, verb, name)),
-            None if is_absent => match similar_name(name, invocation) {
-                Some(advice) => failure.with_advice(&advice),
-                None => failure,
-            },
+            None if is_absent => with_similar_name(failure, name, invocation),
             None => failure,
         }
     }
 }
 
-/// Returns advice if a container, or a service in the working directory, has a name like this.
-pub(crate) fn similar_name(name: &str, invocation: &Invocation) -> Option<String> {
+/// Adds advice if a container, or a service in the working directory, has a name like this.
+pub(crate) fn with_similar_name(failure: Failure, name: &str, invocation: &Invocation) -> Failure {
+    match similar_name(name, invocation) {
+        Some(advice) => failure.with_advice(&advice),
+        None => failure,
+    }
+}
+
+fn similar_name(name: &str, invocation: &Invocation) -> Option<String> {
     let mut names = Vec::new();
     if let Ok(Some(application)) = invocation.caller.application() {
         if application.services.iter().any(|service| service == name) {

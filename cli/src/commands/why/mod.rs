@@ -15,7 +15,7 @@ use telemetry::{Names, Query};
 use crate::arguments::standalone::WhyArgs;
 use crate::commands::compose::by_name::full_name;
 use crate::commands::compose::stack_here;
-use crate::commands::container::suggest::similar_name;
+use crate::commands::container::suggest::with_similar_name;
 use crate::failure::{Failure, Outcome, or_warn, print};
 use crate::invocation::Invocation;
 use crate::manager::not_in_cluster;
@@ -29,13 +29,7 @@ const LOG_LINES: u64 = 10;
 
 pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
     let reports = match &args.name {
-        // If it is no site either, the first failure says more.
-        Some(name) => reports(&full_name(name.clone(), invocation), invocation)
-            .or_else(|failure| of_site(name, invocation).ok().flatten().ok_or(failure))
-            .map_err(|failure| match similar_name(name, invocation) {
-                Some(advice) => failure.with_advice(&advice),
-                None => failure,
-            })?,
+        Some(name) => of_name(name, invocation)?,
         None => of_this_application(invocation)?,
     };
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
@@ -49,6 +43,26 @@ pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
         print(&or_warn("what has happened lately", recent))?;
     }
     Ok(i32::from(!reports.iter().all(Report::is_well)))
+}
+
+/// Reports on whatever has this name.
+fn of_name(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> {
+    let full_name = full_name(name.to_owned(), invocation);
+    let failure = match reports(&full_name, invocation) {
+        Ok(found) => return Ok(found),
+        Err(failure) => failure,
+    };
+
+    // A service of this directory is not the one that another application has with its name.
+    if full_name != name {
+        return Err(failure.with_advice("if it is not deployed yet, run `minictl up -d`"));
+    }
+
+    // If it is no site either, the first failure says more.
+    if let Ok(Some(found)) = of_site(name, invocation) {
+        return Ok(found);
+    }
+    Err(with_similar_name(failure, name, invocation))
 }
 
 /// Reports on the project or stack in the working directory.

@@ -51,7 +51,9 @@ pub(super) fn perform(
             "its tasks would be replaced; use `minictl compose scale SERVICE=0`"
         }
         Verb::Start(_) | Verb::Unpause(_) | Verb::Create(_) => "use `minictl up -d`",
-        Verb::Kill(_) => "use `minictl compose restart`, or `minictl compose exec SERVICE kill 1`",
+        Verb::Kill(_) => {
+            "use `minictl compose restart`, or send the signal with `minictl debug SERVICE kill 1`"
+        }
         Verb::Attach(_) => "use `minictl compose logs -f` or `minictl compose exec`",
         Verb::Commit(_) | Verb::Export(_) => "use `minictl compose cp`",
         Verb::Port(_) | Verb::Images(_) => "`minictl compose ps` shows its ports and images",
