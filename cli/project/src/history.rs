@@ -31,8 +31,11 @@ const KEPT: usize = 10;
 pub struct Deployment {
     /// Its number, from 1.
     pub number: u64,
-    /// When it was made.
+    /// When it has ended.
     pub time: Timestamp,
+    /// When it has begun, if that is known.
+    #[serde(default)]
+    pub began: Option<Timestamp>,
     /// The command, such as `up` or `rollback to 3`.
     pub reason: String,
     /// The number of the deployment that it restores, if it is a rollback.
@@ -58,6 +61,8 @@ pub struct Deployment {
 /// The facts for the record of a deployment that its containers don't show.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Entry {
+    /// See [`Deployment::began`].
+    pub(crate) began: Option<Timestamp>,
     /// See [`Deployment::rollback_to`].
     pub(crate) rollback_to: Option<u64>,
     /// The number of the record that the same command has written at its beginning.
@@ -275,6 +280,7 @@ impl Runner<'_> {
         let mut deployment = Deployment {
             number: next_number(&history),
             time: Timestamp::now(),
+            began: entry.began,
             reason: reason.to_owned(),
             rollback_to: entry.rollback_to,
             returns_data: entry.rollback_to.is_some() && entry.touches_data,
@@ -514,6 +520,7 @@ mod tests {
         Deployment {
             number,
             time: Timestamp::UNIX_EPOCH,
+            began: None,
             reason: "up".to_owned(),
             rollback_to: None,
             returns_data: false,

@@ -129,6 +129,7 @@ impl Runner<'_> {
         self.check_restores(&target.restores)?;
 
         let mut entry = Entry {
+            began: None,
             rollback_to: Some(target.number),
             replaces: None,
             touches_data: !target.restores.is_empty() || self.is_half_rolled_back()?,

@@ -41,9 +41,11 @@ impl Runner<'_> {
             return Err(vec![Error::Changed]);
         }
 
+        let began = jiff::Timestamp::now();
         let (snapshots, mut entry) = self
             .begin(project, services, options, history.as_deref())
             .map_err(|error| vec![error])?;
+        entry.began = Some(began);
 
         let run = Run::new(
             self,

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Postcard has no field tags, so this must rise whenever an encoded type changes.
-const FORMAT: u8 = 2;
+const FORMAT: u8 = 3;
 
 /// The reason why bytes can't be decoded.
 #[derive(Debug, thiserror::Error)]

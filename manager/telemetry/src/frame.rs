@@ -24,26 +24,51 @@ pub struct Frame {
     pub sites: BTreeMap<SiteKey, Traffic>,
     /// The versions that were new on the host.
     pub releases: BTreeSet<Release>,
-    /// The starts of containers; of each service only the first one between two samples.
-    pub starts: BTreeSet<Start>,
+    /// What has happened to services; of each kind only the first one between two samples.
+    pub changes: BTreeSet<Change>,
     /// The last OOM kill of each service, if its container was known.
     pub kills: BTreeMap<String, OomKill>,
 }
 
-/// The start of a container.
+/// Something that has happened to a service on one host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Start {
-    /// The time at which it has started.
+pub struct Change {
+    /// The time at which it has happened.
     pub time: Timestamp,
-    /// The name of its service.
+    /// The name of the service.
     pub service: String,
-    /// Whether it had run before, or replaces one that has exited.
-    pub is_restart: bool,
+    /// What has happened.
+    pub kind: ChangeKind,
+}
+
+/// The kind of a [`Change`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ChangeKind {
+    /// A new container has started, with this [version](Release::version) if that is known.
+    Started(Option<String>),
+    /// A container that had run before has started, or one that replaces an exited one.
+    Restarted,
+    /// A container has ended with this code, without having been told to.
+    Exited(i32),
+    /// A container was killed with `SIGKILL`, and not as the last step of stopping it.
+    Killed,
+    /// The last container that the service had on the host was stopped.
+    Stopped,
+    /// A container was paused.
+    Paused,
+    /// A container that was paused runs again.
+    Unpaused,
+    /// A site has begun to answer with its maintenance page.
+    MaintenanceOn,
+    /// A site has stopped answering with its maintenance page.
+    MaintenanceOff,
 }
 
 /// The numbers of one container in which a process was killed for lack of memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OomKill {
+    /// The time of the container's exit, or of the sample that has seen the kill.
+    pub time: Timestamp,
     /// The name of the container.
     pub container: String,
     /// Its own memory limit.
@@ -145,6 +170,18 @@ impl Frame {
         }
     }
 
+    /// Adds a change, unless the service has one of the same kind already.
+    pub fn note(&mut self, time: Timestamp, service: &str, kind: ChangeKind) {
+        let is_alike = |known: &Change| known.service == service && known.kind == kind;
+        if !self.changes.iter().any(is_alike) {
+            self.changes.insert(Change {
+                time,
+                service: service.to_owned(),
+                kind,
+            });
+        }
+    }
+
     /// Adds a later frame of the same host.
     pub fn append(&mut self, later: &Frame) {
         let offset = later.start.duration_since(self.start).as_secs();
@@ -161,7 +198,7 @@ impl Frame {
             self.sites.entry(key.clone()).or_default().include(traffic);
         }
         self.releases.extend(later.releases.iter().cloned());
-        self.starts.extend(later.starts.iter().cloned());
+        self.changes.extend(later.changes.iter().cloned());
         self.kills.extend(later.kills.clone());
     }
 
@@ -174,6 +211,13 @@ impl Frame {
     /// Turns an amount into its mean per second, over the time that was measured.
     pub fn per_second(&self, amount: u64) -> f64 {
         amount as f64 * 1000.0 / self.host.measured_ms.max(1) as f64
+    }
+}
+
+impl MemoryGrowth {
+    /// Returns whether the memory has grown by more than a third.
+    pub fn is_marked(&self) -> bool {
+        self.from_kib < self.to_kib / 4 * 3
     }
 }
 

@@ -34,7 +34,9 @@ pub mod timeline;
 mod window;
 
 pub use codec::{DecodeError, decode, encode};
-pub use frame::{DiskSpace, Frame, MemoryGrowth, OomKill, Release, SiteKey, Start, Traffic, Usage};
+pub use frame::{
+    Change, ChangeKind, DiskSpace, Frame, MemoryGrowth, OomKill, Release, SiteKey, Traffic, Usage,
+};
 pub use latency::Histogram;
 pub use query::{Names, Query, Selection, UsageDetail};
 pub use reply::{

@@ -61,6 +61,9 @@ pub enum Names {
     Services(BTreeSet<String>),
     /// This site, whichever service has answered for it.
     Site(String),
+    /// The services of the projects and stacks with these names, and the single services and
+    /// containers with these names.
+    Applications(BTreeSet<String>),
 }
 
 impl Query {
@@ -72,6 +75,7 @@ impl Query {
         let steps: usize = self.windows.iter().map(|window| window.steps().len()).sum();
         let names = match &self.selection.names {
             Names::Typed(names) => names.len(),
+            Names::Applications(names) => names.len(),
             Names::All | Names::Services(_) | Names::Site(_) => 0,
         };
         self.windows.len() <= 3 && steps <= 400 && names <= 100
@@ -94,8 +98,8 @@ impl Query {
         frame
             .kills
             .retain(|name, _| has_usage && selection.has(name, None, start));
-        frame.starts.retain(|started| {
-            self.usage == UsageDetail::All && selection.has(&started.service, None, started.time)
+        frame.changes.retain(|change| {
+            self.usage == UsageDetail::All && selection.has(&change.service, None, change.time)
         });
         if selection.permitted.is_some() {
             frame.disk = None;
@@ -160,6 +164,10 @@ impl Names {
             }),
             Names::Services(names) => names.contains(service) || names.contains(&in_stack(service)),
             Names::Site(name) => site == Some(name),
+            Names::Applications(names) => names.iter().any(|name| {
+                let rest = service.trim_start_matches('/').strip_prefix(name.as_str());
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '_']))
+            }),
         }
     }
 }
@@ -216,6 +224,17 @@ mod tests {
             for typed in ["sho", "eb", "shop.tes", "shop.test:80", "test"] {
                 assert!(!has(typed, service), "{typed} {service}");
             }
+        }
+    }
+
+    #[test]
+    fn an_application_lacks_the_services_of_others_that_have_its_name() {
+        let shop = Names::Applications(["shop".to_owned()].into());
+        for service in ["shop/web", "shop_web", "shop", "/shop"] {
+            assert!(shop.has(service, None), "{service}");
+        }
+        for service in ["tools/shop", "tools_shop", "shops/web"] {
+            assert!(!shop.has(service, None), "{service}");
         }
     }
 

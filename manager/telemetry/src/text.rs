@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::frame::OomKill;
+
 /// Formats a latency, such as `0.4ms`, `38ms` or `1.2s`.
 pub fn latency(latency: Duration) -> String {
     let ms = latency.as_secs_f64() * 1000.0;
@@ -37,4 +39,23 @@ pub fn rate(per_second: f64) -> String {
 /// Formats an amount of memory, such as `12.5MiB`.
 pub fn memory(kib: u64) -> String {
     spec::units::binary(kib.saturating_mul(1024))
+}
+
+/// Describes the memory of a container that was killed, as the continuation of a sentence.
+pub(crate) fn memory_before(kill: &OomKill) -> String {
+    let usage = match kill.growth {
+        None => String::new(),
+        Some(growth) if growth.is_marked() => format!(
+            "; before that, its memory grew from {} to {} in {}",
+            memory(growth.from_kib),
+            memory(growth.to_kib),
+            spec::duration::rough(growth.took)
+        ),
+        Some(growth) => format!("; before that, it used at most {}", memory(growth.to_kib)),
+    };
+
+    match kill.limit_kib {
+        Some(limit) => format!("{usage}; its limit was {}", memory(limit)),
+        None => format!("{usage}; it had no limit"),
+    }
 }

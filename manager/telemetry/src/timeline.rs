@@ -1,21 +1,25 @@
 //! What has happened to some services, in order: what we did to them, and what their visitors saw.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::frame::{Start, Traffic};
+use crate::frame::{Change, ChangeKind, Frame, Release, Traffic};
 use crate::query::Names;
 use crate::reply::{NodeResponse, Reply};
+use crate::text;
 use crate::window::Window;
 
-/// The starts within this time after a deployment are taken for a part of it.
+/// The new containers within this time after a deployment are taken for a part of it.
 const ROLLOUT_TIME: SignedDuration = SignedDuration::from_mins(2);
+/// A shorter gap in the records of a node is a restart of its daemon, which stops no task.
+const MIN_ABSENCE: SignedDuration = SignedDuration::from_secs(30);
 /// The longest time between the end of a service on one node and its start on another.
 const MOVE_TIME: SignedDuration = SignedDuration::from_mins(1);
 
 /// One line of a timeline.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// When it has begun.
     pub time: Timestamp,
@@ -23,44 +27,132 @@ pub struct Entry {
     pub text: String,
 }
 
-/// Returns the entries for the services with these `names`, the oldest first. `reply` has the
-/// frames of `window`, with the usage of all those services.
-pub fn entries(reply: &Reply, window: &Window, names: &Names) -> Vec<Entry> {
-    let mut entries = failures(reply, window);
+/// A deployment, as the history of its project or stack has it.
+#[derive(Clone, Debug, Default)]
+pub struct Deployment {
+    /// The name of the project or the stack.
+    pub application: String,
+    /// Whether that is a stack. It may have been a project with other deployments before.
+    pub is_of_stack: bool,
+    /// The number of the deployment.
+    pub number: u64,
+    /// When it has begun.
+    pub time: Timestamp,
+    /// The command, such as `up` or `rollback to 3`.
+    pub reason: String,
+    /// The git commit of its files, if they have one.
+    pub commit: Option<String>,
+    /// A line for each service that it has changed, such as `web: image`.
+    pub changes: Vec<String>,
+    /// How it has ended if it has not succeeded, such as `failed: web has exited`.
+    pub failure: Option<String>,
+}
 
-    for release in reply.releases() {
-        if names.has(&release.service, None) && release.time >= window.time().start {
+impl Deployment {
+    /// Numbers begin again after `down`, so the time counts too.
+    fn has(&self, release: &Release) -> bool {
+        let joint = if self.is_of_stack { '_' } else { '/' };
+        let own_name = release.service.strip_prefix(&self.application);
+
+        own_name.is_some_and(|name| name.starts_with(joint))
+            && release.version == format!("deployment {}", self.number)
+            && release.time >= self.time - SignedDuration::from_secs(1)
+    }
+
+    fn entry(&self) -> Entry {
+        let mut facts = vec![self.reason.clone()];
+        facts.extend(self.commit.iter().map(|commit| format!("commit {commit}")));
+        facts.extend(self.changes.iter().cloned());
+        let mut text = format!(
+            "deployment {} of {} began ({})",
+            self.number,
+            self.application,
+            facts.join("; ")
+        );
+        text.extend(self.failure.iter().map(|how| format!("; result: {how}")));
+
+        Entry {
+            time: self.time,
+            text,
+        }
+    }
+}
+
+/// Returns the entries for the services with these `names`, the oldest first. `reply` has the
+/// frames of `window`, with the usage of all those services. `deployments` are those that their
+/// applications still know.
+pub fn entries(
+    reply: &Reply,
+    window: &Window,
+    names: &Names,
+    deployments: &[Deployment],
+) -> Vec<Entry> {
+    let releases = reply.releases();
+    let mut entries: Vec<Entry> = deployments.iter().map(Deployment::entry).collect();
+
+    for release in &releases {
+        let is_known = deployments.iter().any(|known| known.has(release));
+        if !is_known && names.has(&release.service, None) {
             entries.push(Entry {
                 time: release.time,
-                text: format!("{} was deployed ({})", release.service, release.version),
+                text: format!(
+                    "{} began to get new containers ({})",
+                    release.service, release.version
+                ),
             });
         }
     }
 
     for node in &reply.nodes {
         for frame in &node.answer.frames {
-            let starts = frame.starts.iter();
-            entries.extend(starts.filter_map(|start| of_start(start, node, reply, window)));
-
-            let killed = frame.services.iter();
-            for (service, _) in killed.filter(|(_, usage)| usage.oom_kills > 0) {
-                let kill = frame.kills.get(service);
-                let name = kill.map_or(service, |kill| &kill.container);
-                entries.push(Entry {
-                    time: frame.start,
-                    text: format!("{name} ran out of memory"),
-                });
+            entries.extend(oom_kills(frame));
+            for change in &frame.changes {
+                let text = describe(change, node, reply, window);
+                entries.extend(text.map(|text| Entry {
+                    time: change.time,
+                    text,
+                }));
             }
         }
     }
+    entries.extend(maintenance(reply));
+    entries.extend(absences(reply));
 
-    entries.sort();
+    entries.retain(|entry| entry.time >= window.time().start);
+    let failed = failures(reply, window, &entries);
+    entries.extend(failed);
+    entries.sort_by_key(|entry| entry.time);
     entries
 }
 
-/// Describes a start, unless a deployment explains it.
-fn of_start(start: &Start, node: &NodeResponse, reply: &Reply, window: &Window) -> Option<Entry> {
-    let service = start.service.trim_start_matches('/');
+fn oom_kills(frame: &Frame) -> impl Iterator<Item = Entry> {
+    let services = frame.services.iter();
+    let killed = services.filter(|(_, usage)| usage.oom_kills > 0);
+
+    killed.map(|(service, _)| match frame.kills.get(service) {
+        Some(kill) => Entry {
+            time: kill.time,
+            text: format!(
+                "{} ran out of memory{}",
+                kill.container,
+                text::memory_before(kill)
+            ),
+        },
+        None => Entry {
+            time: frame.start,
+            text: format!("{} ran out of memory", service.trim_start_matches('/')),
+        },
+    })
+}
+
+/// Describes a change of containers, unless another entry explains it.
+fn describe(
+    change: &Change,
+    node: &NodeResponse,
+    reply: &Reply,
+    window: &Window,
+) -> Option<String> {
+    let service = change.service.trim_start_matches('/');
     let is_in_cluster = reply.nodes.len() + reply.absent.len() > 1;
     let place = if is_in_cluster {
         format!(" on {}", node.name)
@@ -68,41 +160,136 @@ fn of_start(start: &Start, node: &NodeResponse, reply: &Reply, window: &Window) 
         String::new()
     };
 
-    let mut others = reply.nodes.iter().filter(|other| other.id != node.id);
-    let former = others.find(|other| has_ended_on(other, start, window));
-    let is_deployed = reply.releases().iter().any(|release| {
+    let mut deployed = reply.releases().into_iter().filter(|release| {
         let rollout = release.time..release.time + ROLLOUT_TIME;
-        release.service == start.service && rollout.contains(&start.time)
+        release.service == change.service && rollout.contains(&change.time)
     });
+    let latest = deployed.next_back();
+    let others = running_elsewhere(change, node, reply, window);
 
-    let text = match former {
-        Some(former) => format!("{service} was moved from {} to {}", former.name, node.name),
-        None if start.is_restart => format!("{service} was restarted{place}"),
-        None if is_deployed => return None,
-        None => format!("{service} got a new container{place}"),
+    let what = match &change.kind {
+        ChangeKind::Started(_) | ChangeKind::Restarted
+            if let [former] = others[..]
+                && is_move(change, former, node, window) =>
+        {
+            return Some(format!(
+                "{service} was moved from {} to {}",
+                former.name, node.name
+            ));
+        }
+        ChangeKind::Started(None) if latest.is_some() => return None,
+        ChangeKind::Started(None) => "got a new container",
+        ChangeKind::Started(Some(version)) => {
+            if latest.is_some_and(|release| release.version == *version) {
+                return None;
+            }
+            return Some(format!("{service} got a new container{place} ({version})"));
+        }
+        // A rolling update has replaced it.
+        ChangeKind::Stopped if latest.is_some() && !others.is_empty() => return None,
+        ChangeKind::Restarted => "was restarted",
+        // Each run of a job ends like this.
+        ChangeKind::Exited(0) => return None,
+        ChangeKind::Exited(code) => &format!("exited with code {code}"),
+        ChangeKind::Killed => "was killed",
+        ChangeKind::Stopped => "was stopped",
+        ChangeKind::Paused => "was paused",
+        ChangeKind::Unpaused => "was unpaused",
+        ChangeKind::MaintenanceOn | ChangeKind::MaintenanceOff => return None,
     };
-    Some(Entry {
-        time: start.time,
-        text,
-    })
+    Some(format!("{service} {what}{place}"))
 }
 
-/// Whether a service has stopped running on a node at about the time of a start elsewhere.
-fn has_ended_on(node: &NodeResponse, start: &Start, window: &Window) -> bool {
-    let near = window.floor(start.time - MOVE_TIME)..=window.floor(start.time + MOVE_TIME);
-    node.answer.frames.array_windows().any(|[before, after]| {
-        let [ran, runs] = [before, after].map(|frame| {
-            let usage = frame.services.get(&start.service);
-            usage.is_some_and(|usage| usage.measured_ms > 0)
-        });
-        ran && !runs && near.contains(&before.start)
-    })
+/// Returns the other nodes on which a service has run at about the time of a change.
+fn running_elsewhere<'a>(
+    change: &Change,
+    node: &NodeResponse,
+    reply: &'a Reply,
+    window: &Window,
+) -> Vec<&'a NodeResponse> {
+    let near = window.floor(change.time - MOVE_TIME)..=change.time + MOVE_TIME;
+    let has_run = |other: &&NodeResponse| {
+        let mut frames = other.answer.frames.iter();
+        frames.any(|frame| near.contains(&frame.start) && runs(frame, &change.service))
+    };
+
+    let others = reply.nodes.iter().filter(|other| other.id != node.id);
+    others.filter(has_run).collect()
 }
 
-/// Returns an entry for each series of steps in which requests to a site have failed.
-fn failures(reply: &Reply, window: &Window) -> Vec<Entry> {
+/// Whether a service has begun to run on one node at about the time at which it has ended on
+/// another. Nothing says which replica a container is, so only a whole service counts as moved.
+fn is_move(start: &Change, from: &NodeResponse, to: &NodeResponse, window: &Window) -> bool {
+    let service = &start.service;
+    let earliest = window.floor(start.time - MOVE_TIME);
+
+    let before = earliest..window.floor(start.time);
+    let mut frames = to.answer.frames.iter();
+    let was_there = frames.any(|frame| before.contains(&frame.start) && runs(frame, service));
+
+    let near = earliest..=start.time + MOVE_TIME;
+    let has_ended = from.answer.frames.array_windows().any(|[last, next]| {
+        near.contains(&last.start) && runs(last, service) && !runs(next, service)
+    });
+    has_ended && !was_there
+}
+
+fn runs(frame: &Frame, service: &str) -> bool {
+    let usage = frame.services.get(service);
+    usage.is_some_and(|usage| usage.measured_ms > 0)
+}
+
+/// Returns an entry for each time in which a node of a cluster was probably down.
+fn absences(reply: &Reply) -> Vec<Entry> {
+    if reply.nodes.len() + reply.absent.len() < 2 {
+        return Vec::new();
+    }
+
+    let mut entries = Vec::new();
+    for gap in reply.gaps() {
+        let length = gap.time.end.duration_since(gap.time.start);
+        if length >= MIN_ABSENCE {
+            let length = spec::duration::rough(length.unsigned_abs());
+            entries.push(Entry {
+                time: gap.time.start,
+                text: format!("{} was down or didn't record, for up to {length}", gap.node),
+            });
+        }
+    }
+    entries
+}
+
+/// Returns one entry for each switch of a maintenance page, although every node has recorded it.
+fn maintenance(reply: &Reply) -> Vec<Entry> {
+    let changes: BTreeSet<&Change> = reply.frames().flat_map(|frame| &frame.changes).collect();
+
+    let mut last_of_service = BTreeMap::new();
+    let mut entries = Vec::new();
+    for change in changes {
+        let state = match change.kind {
+            ChangeKind::MaintenanceOn => "on",
+            ChangeKind::MaintenanceOff => "off",
+            _ => continue,
+        };
+        if last_of_service.insert(&change.service, state) != Some(state) {
+            entries.push(Entry {
+                time: change.time,
+                text: format!(
+                    "the maintenance page of {} was switched {state}",
+                    change.service
+                ),
+            });
+        }
+    }
+    entries
+}
+
+/// Returns an entry for each series of steps in which requests to a site have failed. It is not
+/// known when in its first step a series began, so it stands after the first of the `others` in
+/// that step, which may be its cause.
+fn failures(reply: &Reply, window: &Window, others: &[Entry]) -> Vec<Entry> {
     struct Series {
-        start: Timestamp,
+        first_step: Range<Timestamp>,
         end: Timestamp,
         traffic: Traffic,
     }
@@ -122,7 +309,7 @@ fn failures(reply: &Reply, window: &Window) -> Vec<Entry> {
                     series.traffic.include(&traffic);
                 }
                 _ => all.push(Series {
-                    start: step.time.start,
+                    first_step: step.time.clone(),
                     end: step.time.end,
                     traffic,
                 }),
@@ -132,15 +319,21 @@ fn failures(reply: &Reply, window: &Window) -> Vec<Entry> {
 
     let mut entries = Vec::new();
     for (site, all) in by_site {
-        entries.extend(all.into_iter().map(|series| Entry {
-            time: series.start,
-            text: format!(
-                "{} of {} requests to {site} failed within {}",
-                series.traffic.failed,
-                series.traffic.requests(),
-                spec::duration::rough(series.end.duration_since(series.start).unsigned_abs())
-            ),
-        }));
+        for series in all {
+            let start = series.first_step.start;
+            let times = others.iter().map(|other| other.time);
+            let cause = times.filter(|time| series.first_step.contains(time)).min();
+
+            entries.push(Entry {
+                time: cause.unwrap_or(start),
+                text: format!(
+                    "{} of {} requests to {site} failed within {}",
+                    series.traffic.failed,
+                    series.traffic.requests(),
+                    spec::duration::rough(series.end.duration_since(start).unsigned_abs())
+                ),
+            });
+        }
     }
     entries
 }
@@ -150,14 +343,14 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::{Frame, QueryResponse, Release, SiteKey};
+    use crate::{OomKill, QueryResponse, SiteKey};
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(1_800_000_000 + second).unwrap()
     }
 
     /// Returns a node on which `shop_db` runs in these seconds of ten minutes.
-    fn node(name: &str, runs: std::ops::Range<i64>) -> NodeResponse {
+    fn node(name: &str, runs: Range<i64>) -> NodeResponse {
         let frame = |second| {
             let mut frame = Frame::starting_at(at(second));
             if runs.contains(&second) {
@@ -165,11 +358,7 @@ mod tests {
                 usage.measured_ms = 10_000;
             }
             if second == runs.start {
-                frame.starts.insert(Start {
-                    time: at(second + 1),
-                    service: "shop_db".to_owned(),
-                    is_restart: false,
-                });
+                frame.note(at(second + 1), "shop_db", ChangeKind::Started(None));
                 frame.releases.insert(Release {
                     time: at(0),
                     version: "deployment 3".to_owned(),
@@ -189,30 +378,110 @@ mod tests {
         }
     }
 
-    #[test]
-    fn failed_requests_stand_beside_the_move_of_the_database() {
-        let mut reply = Reply {
-            nodes: vec![node("node1", 0..300), node("node2", 310..600)],
+    fn fail_a_request(frame: &mut Frame) {
+        let key = SiteKey {
+            site: "shop.test".to_owned(),
+            service: "shop_web".to_owned(),
+        };
+        let traffic = frame.sites.entry(key).or_default();
+        traffic.count(Duration::ZERO, true);
+        traffic.count(Duration::ZERO, false);
+    }
+
+    fn texts(nodes: Vec<NodeResponse>, deployments: &[Deployment]) -> Vec<String> {
+        let reply = Reply {
+            nodes,
             ..Reply::default()
         };
-        for frame in &mut reply.nodes[0].answer.frames[30..32] {
-            let key = SiteKey {
-                site: "shop.test".to_owned(),
-                service: "shop_web".to_owned(),
-            };
-            let traffic = frame.sites.entry(key).or_default();
-            traffic.count(Duration::ZERO, true);
-            traffic.count(Duration::ZERO, false);
+        let window = Window::plotted(at(0)..at(600), at(600), 360);
+        let found = entries(&reply, &window, &Names::All, deployments);
+        found.into_iter().map(|entry| entry.text).collect()
+    }
+
+    #[test]
+    fn failed_requests_stand_beside_the_move_of_the_database() {
+        let mut nodes = vec![node("node1", 0..300), node("node2", 310..600)];
+        for frame in &mut nodes[0].answer.frames[30..32] {
+            fail_a_request(frame);
         }
 
-        let window = Window::plotted(at(0)..at(600), at(600), 360);
-        let found = entries(&reply, &window, &Names::All);
-        let texts: Vec<&str> = found.iter().map(|entry| entry.text.as_str()).collect();
         let expected = [
-            "shop_db was deployed (deployment 3)",
+            "shop_db began to get new containers (deployment 3)",
             "2 of 4 requests to shop.test failed within 20s",
             "shop_db was moved from node1 to node2",
         ];
-        assert_eq!(texts, expected);
+        assert_eq!(texts(nodes, &[]), expected);
+    }
+
+    #[test]
+    fn a_service_that_runs_on_a_third_node_has_not_moved() {
+        let nodes = vec![
+            node("node1", 0..300),
+            node("node2", 310..600),
+            node("node3", 0..600),
+        ];
+        assert_eq!(
+            texts(nodes, &[])[1..],
+            ["shop_db got a new container on node2"]
+        );
+    }
+
+    #[test]
+    fn a_return_to_an_older_version_is_not_part_of_the_deployment() {
+        let mut node = node("node1", 0..600);
+        let started = |version: &str| ChangeKind::Started(Some(version.to_owned()));
+        node.answer.frames[1].note(at(10), "shop_db", started("deployment 3"));
+        node.answer.frames[2].note(at(20), "shop_db", started("deployment 2"));
+
+        let expected = ["shop_db got a new container (deployment 2)"];
+        assert_eq!(texts(vec![node], &[])[1..], expected);
+    }
+
+    #[test]
+    fn a_deployment_stands_before_what_it_has_caused_in_the_same_step() {
+        let mut node = node("node1", 0..600);
+        let frame = &mut node.answer.frames[0];
+        fail_a_request(frame);
+        frame.services.get_mut("shop_db").unwrap().oom_kills = 1;
+        let kill = OomKill {
+            time: at(4),
+            container: "shop_db.1".to_owned(),
+            limit_kib: Some(200 << 10),
+            growth: None,
+        };
+        frame.kills.insert("shop_db".to_owned(), kill);
+
+        let deployment = Deployment {
+            application: "shop".to_owned(),
+            is_of_stack: true,
+            number: 3,
+            time: at(0),
+            reason: "up".to_owned(),
+            commit: Some("1a2b3c4".to_owned()),
+            changes: vec!["db: image".to_owned()],
+            failure: Some("failed: db has exited".to_owned()),
+        };
+        let expected = [
+            "deployment 3 of shop began (up; commit 1a2b3c4; db: image); result: failed: db has exited",
+            "1 of 2 requests to shop.test failed within 10s",
+            "shop_db.1 ran out of memory; its limit was 200MiB",
+        ];
+        assert_eq!(texts(vec![node], &[deployment]), expected);
+    }
+
+    #[test]
+    fn a_maintenance_page_is_switched_once_for_all_nodes() {
+        let mut nodes = vec![node("node1", 0..600), node("node2", 0..600)];
+        for (delay, node) in (0..).zip(&mut nodes) {
+            let frame = &mut node.answer.frames[9];
+            frame.note(at(90 + delay), "shop_web", ChangeKind::MaintenanceOn);
+            frame.note(at(95 + delay), "shop_web", ChangeKind::MaintenanceOff);
+        }
+
+        let expected = [
+            "the maintenance page of shop_web was switched on",
+            "the maintenance page of shop_web was switched off",
+        ];
+        assert_eq!(texts(nodes, &[])[1..], expected);
     }
 }

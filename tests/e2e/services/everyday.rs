@@ -39,6 +39,7 @@ const NAMES: &str = r#"
     prints httpd minictl top web
     refuses 'did you mean `web`' minictl why wep
     refuses 'did you mean `web`' minictl restart db wep
+    refuses 'did you mean `web`' minictl cp wep:/srv/index.html copy
     minictl restart web; eventually code 1 minictl exec web test -e /no/such/file
 "#;
 
@@ -60,19 +61,37 @@ const DEBUG: &str = r#"
     prints rows tools wget -qO- http://127.0.0.1:5432/ </dev/null
     echo ps | prints 'httpd -f -p' tools
     code 3 tools sh -c 'exit 3' </dev/null
+
+    has_tools() { minictl exec db ps | grep -q 'sleep 99[9]'; }
+    for signal in HUP KILL; do
+        minictl debug --image $IMAGE db sleep 999 </dev/null & session=$!
+        eventually has_tools; kill -$signal $session; wait $session || true
+        eventually code 1 has_tools
+    done
+
+    tools sleep 999 </dev/null 2>../said & session=$!
+    eventually has_tools; minictl restart db
+    ended=0; wait $session || ended=$?; [ $ended = 137 ]; prints 'has stopped or was replaced' cat ../said
 "#;
 
 const MAINTENANCE: &str = r#"
     refuses 'has no deployed site' minictl maintenance on db
-    minictl maintenance on --page 'Back at noon'; eventually prints 'Back at noon' page; prints 503 page
+    minictl maintenance on --page 'Back at noon'; prints 'Back at noon' page; prints 503 page
+    prints 'is in maintenance' sh -c 'minictl compose ps 2>&1'
     prints maintenance minictl site ls; prints 'maintenance off' minictl why web
 
     V=2 minictl up -d --wait; prints 'Back at noon' page
-    minictl maintenance off; eventually prints 'page 2' page; prints live minictl site ls
+    minictl maintenance off; prints 'page 2' page; prints live minictl site ls
 "#;
 
 const TIMELINE: &str = r#"
-    eventually prints 'web was deployed (deployment 2)' minictl why db --since 1h
+    story() { minictl why db --since 1h || true; }
+    prints 'deployment 2 of shop began' story
+    eventually prints 'web was switched off' story; prints 'web was switched on' story
+
+    code 1 env V='3; exit 5' minictl up -d --wait
+    prints 'deployment 3 of shop began' story; prints 'result: ' story
+    eventually prints 'web exited with code 5' story
 "#;
 
 fn script(server: &str, parts: &[&str]) -> String {
@@ -85,7 +104,17 @@ fn a_project_has_one_name_for_each_service() {
     cluster.on("node1", "cluster leave --force").ok();
 
     let exact_name = r#"
+        minictl pause db; minictl unpause db; minictl kill db; minictl stop web
+        eventually prints 'web was stopped' story
+        for line in 'db was paused' 'db was unpaused' 'db was killed'; do prints "$line" story; done
+        refuses 'is not running' minictl pause web; refuses 'is not paused' minictl unpause web
+        minictl start db web
+
+        mkdir ../blog; cp compose.yaml ../blog
+        (cd ../blog; refuses 'not deployed yet' minictl why web; refuses 'has no container' minictl stop web)
+
         prints 'in maintenance' sh -c 'minictl maintenance on; minictl doctor'
+        prints 'is in maintenance' sh -c 'minictl ps 2>&1'
         minictl cluster init; refuses 'maintenance off' minictl compose adopt --apply
         minictl cluster leave --force
         minictl down; minictl up -d --wait; prints 'page 1' page
@@ -144,6 +173,7 @@ fn a_deploy_key_has_logs_and_maintenance_but_no_way_into_a_task() {
 
     let limits = r#"
         eventually prints 'web is up' minictl logs web
+        refuses 'did you mean `web`' minictl logs wep
         refuses 'deploy key' minictl debug --image $IMAGE db true
         refuses 'deploy key' timeout 60 minictl port-forward db 5432
         refuses 'deploy key' minictl port-forward --internal-step connect db 5432 </dev/null

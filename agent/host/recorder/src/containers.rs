@@ -1,15 +1,16 @@
 //! Measures the containers of this host, and adds them up by service.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use engine::{
     COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, Container, Engine, Event, EventKind, EventReader,
-    Meter, RESTART_LABEL, Reading, SERVICE_NAME_LABEL,
+    Meter, Reading, SERVICE_NAME_LABEL,
 };
 use jiff::Timestamp;
-use telemetry::{Frame, MemoryGrowth, OomKill, Release, Start, Usage};
+use telemetry::{ChangeKind, Frame, MemoryGrowth, OomKill, Release, Usage};
 
+use crate::changes::ChangeTracker;
 use crate::error::Error;
 
 /// The default period of a CPU quota (sched-bwc.rst of the kernel).
@@ -36,8 +37,7 @@ pub(crate) struct ContainerSampler {
     engine: Engine,
     events: EventReader,
     known: BTreeMap<String, Known>,
-    /// The IDs of the containers that have run, so that another start is a restart.
-    ended: BTreeSet<String>,
+    changes: ChangeTracker,
     /// The time of the first sample. Containers that were started later count from zero.
     began: Timestamp,
 }
@@ -54,9 +54,10 @@ struct Known {
 }
 
 impl Known {
-    /// Notes that a process of the container was just killed for lack of memory.
-    fn note_kill(&mut self, frame: &mut Frame) {
+    /// Notes that a process of the container was killed for lack of memory.
+    fn note_kill(&mut self, time: Timestamp, frame: &mut Frame) {
         let kill = OomKill {
+            time,
             container: self.name.clone(),
             limit_kib: self.memory_limit_kib,
             growth: std::mem::take(&mut self.memory).growth,
@@ -103,7 +104,7 @@ impl ContainerSampler {
             events: engine.events(false)?,
             engine,
             known: BTreeMap::new(),
-            ended: BTreeSet::new(),
+            changes: ChangeTracker::default(),
             began: Timestamp::now(),
         })
     }
@@ -116,6 +117,16 @@ impl ContainerSampler {
             }
         }
         self.refresh(frame)?;
+
+        // A service whose old container was stopped may have a new one.
+        let runs = |service: &String| {
+            let mut all = self.known.values();
+            all.any(|known| known.service == *service && known.run.is_some())
+        };
+        frame
+            .changes
+            .retain(|change| change.kind != ChangeKind::Stopped || !runs(&change.service));
+
         for known in self.known.values_mut() {
             let Some(run) = &mut known.run else { continue };
             let Some(now) = run.meter.read() else {
@@ -135,7 +146,7 @@ impl ContainerSampler {
                 add(usage, &before, &now, elapsed);
 
                 if now.cgroup.oom_kills > before.cgroup.oom_kills {
-                    known.note_kill(frame);
+                    known.note_kill(Timestamp::now(), frame);
                 }
                 known.memory.add(now.cgroup.memory_bytes >> 10, elapsed);
             }
@@ -151,38 +162,34 @@ impl ContainerSampler {
             || service_name(&event.attributes, name),
             |known| known.service.clone(),
         );
+
+        let change = self.changes.follow(event);
+        let is_restart = change == Some(ChangeKind::Restarted);
+        // A host may run thousands of short commands, each in a container of its own.
+        let is_notable = is_restart || known.is_some() || !service.starts_with('/');
+        if let Some(mut kind) = change.filter(|_| is_notable) {
+            if let ChangeKind::Started(version) = &mut kind {
+                *version = self.version_of(&event.id);
+            }
+            frame.note(event.time, &service, kind);
+        }
+
         match event.action.as_str() {
             "oom" => {
                 // This event comes at the exit, also for a kill that a sample has seen long before.
                 let last = known.and_then(|known| known.run.as_ref()?.last);
                 if last.is_none_or(|last| last.cgroup.oom_kills == 0) {
                     frame.services.entry(service).or_default().oom_kills += 1;
-                    if let Some(known) = self.known.get_mut(&event.id) {
-                        known.note_kill(frame);
-                    }
+                    self.note_kill_at_exit(event, frame);
                 }
             }
-            "die" => {
-                self.ended.insert(event.id.clone());
-            }
+            "die" => {}
             "start" => {
-                let is_restart =
-                    self.ended.remove(&event.id) || event.attributes.contains_key(RESTART_LABEL);
                 if is_restart {
-                    frame.services.entry(service.clone()).or_default().restarts += 1;
+                    frame.services.entry(service).or_default().restarts += 1;
                 }
                 if let Some(known) = self.known.get_mut(&event.id) {
                     known.memory = MemorySamples::default();
-                }
-
-                // A host may run thousands of short commands, each in a container of its own.
-                let is_notable = is_restart || !service.starts_with('/');
-                if is_notable && frame.starts.iter().all(|start| start.service != service) {
-                    frame.starts.insert(Start {
-                        time: event.time,
-                        service,
-                        is_restart,
-                    });
                 }
             }
             _ => return,
@@ -192,13 +199,34 @@ impl ContainerSampler {
         }
     }
 
+    /// Returns `None` if the container has no version, or is gone already.
+    fn version_of(&self, id: &str) -> Option<String> {
+        let container = self.engine.containers().get(id).ok()?;
+        Some(container.record.spec.release?.version)
+    }
+
+    /// A container that dies at once has not been seen by any sample.
+    fn note_kill_at_exit(&mut self, event: &Event, frame: &mut Frame) {
+        if let Some(known) = self.known.get_mut(&event.id) {
+            known.note_kill(event.time, frame);
+        } else if let Ok(container) = self.engine.containers().get(&event.id) {
+            let kill = OomKill {
+                time: event.time,
+                container: container.final_name().to_owned(),
+                limit_kib: memory_limit_kib(&container),
+                growth: None,
+            };
+            frame.kills.insert(service_of(&container), kill);
+        }
+    }
+
     /// Reads the records that have changed, and notes the releases of new containers.
     fn refresh(&mut self, frame: &mut Frame) -> Result<(), Error> {
         let containers = self.engine.containers();
         let existing: BTreeMap<String, SystemTime> =
             containers.change_times()?.into_iter().collect();
         self.known.retain(|id, _| existing.contains_key(id));
-        self.ended.retain(|id| existing.contains_key(id));
+        self.changes.retain(|id| existing.contains_key(id));
         for (id, changed) in existing {
             if self
                 .known
@@ -228,14 +256,13 @@ impl ContainerSampler {
                 Some(run) if run.started == started => run.last,
                 _ => (started > Some(self.began)).then(Reading::default),
             };
-            let limit = spec.container.resources.memory.filter(|limit| limit.0 > 0);
             let meter = containers.meter(&container).ok();
             let known = Known {
                 changed: Some(changed),
                 name: container.final_name().to_owned(),
                 service,
                 memory,
-                memory_limit_kib: limit.map(|limit| limit.0 >> 10),
+                memory_limit_kib: memory_limit_kib(&container),
                 run: meter.map(|meter| Run {
                     started,
                     meter,
@@ -246,6 +273,11 @@ impl ContainerSampler {
         }
         Ok(())
     }
+}
+
+fn memory_limit_kib(container: &Container) -> Option<u64> {
+    let limit = container.record.spec.container.resources.memory?;
+    (limit.0 > 0).then_some(limit.0 >> 10)
 }
 
 /// Adds one container to the usage of its service.

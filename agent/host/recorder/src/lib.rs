@@ -18,6 +18,7 @@
 
 mod access_log;
 mod answer;
+mod changes;
 mod containers;
 mod error;
 mod frames;

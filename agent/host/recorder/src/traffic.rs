@@ -5,9 +5,9 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ingress::{Client, SiteTraffic, Source};
+use ingress::{Client, MaintenanceTimes, SiteTraffic, Source};
 use jiff::Timestamp;
-use telemetry::{Frame, SiteKey};
+use telemetry::{ChangeKind, Frame, SiteKey};
 
 use crate::error::Error;
 
@@ -48,6 +48,8 @@ impl TrafficSampler {
 
     fn advance(&mut self, sites: Vec<(SiteKey, SiteTraffic)>, frame: &mut Frame) {
         for (key, now) in &sites {
+            self.note_maintenance(key, now.maintenance, frame);
+
             let added = match self.last.get(key) {
                 Some(before) if before.since == now.since => now.traffic.since(&before.traffic),
                 _ if now.since > self.began => now.traffic.clone(),
@@ -56,6 +58,21 @@ impl TrafficSampler {
             frame.sites.insert(key.clone(), added);
         }
         self.last = sites.into_iter().collect();
+    }
+
+    /// Adds the switches of a site's maintenance page that the last sample didn't have.
+    fn note_maintenance(&self, key: &SiteKey, now: MaintenanceTimes, frame: &mut Frame) {
+        let before = self.last.get(key).map(|site| site.maintenance);
+        let before = before.unwrap_or_default();
+
+        for (time, known, kind) in [
+            (now.on, before.on, ChangeKind::MaintenanceOn),
+            (now.off, before.off, ChangeKind::MaintenanceOff),
+        ] {
+            if let Some(time) = time.filter(|time| Some(*time) != known && *time > self.began) {
+                frame.note(time, &key.service, kind);
+            }
+        }
     }
 
     /// It connects anew each time, because an ingress doesn't end while it has a client.
@@ -94,8 +111,12 @@ mod tests {
             failed,
             ..Traffic::default()
         };
-        let since = second(since);
-        vec![(key, SiteTraffic { since, traffic })]
+        let site = SiteTraffic {
+            since: second(since),
+            traffic,
+            maintenance: MaintenanceTimes::default(),
+        };
+        vec![(key, site)]
     }
 
     #[test]

@@ -43,4 +43,4 @@ pub use protocol::Applied;
 pub use proxy::fuzz;
 pub use service::{Service, Task};
 pub use sources::Source;
-pub use stats::{BackendStats, ServiceStats, SiteTraffic, Stats};
+pub use stats::{BackendStats, MaintenanceTimes, ServiceStats, SiteTraffic, Stats};

@@ -1,8 +1,8 @@
 //! Request counters, and the statistics that are reported from them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use diagnosis::hints::Hints;
@@ -14,6 +14,7 @@ use telemetry::{Histogram, Traffic};
 
 use crate::config::Problem;
 use crate::evidence::ServiceEvidence;
+use crate::mutex::lock;
 
 /// The statistics of an ingress since its process started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -145,6 +146,18 @@ pub struct SiteTraffic {
     pub since: Timestamp,
     /// The sum of the requests.
     pub traffic: Traffic,
+    /// The last switches of its maintenance page. An ingress outlives the upgrade of its program.
+    #[serde(default)]
+    pub maintenance: MaintenanceTimes,
+}
+
+/// The last times at which the maintenance page of a site was switched on and off.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MaintenanceTimes {
+    /// When it was last switched on.
+    pub on: Option<Timestamp>,
+    /// When it was last switched off.
+    pub off: Option<Timestamp>,
 }
 
 /// The counters of a site, on all its ports.
@@ -154,6 +167,7 @@ pub(crate) struct SiteCounters {
     latency: [AtomicU64; Histogram::BUCKETS],
     latency_sum_us: AtomicU64,
     failed: AtomicU64,
+    maintenance: Mutex<MaintenanceTimes>,
 }
 
 impl SiteCounters {
@@ -163,6 +177,17 @@ impl SiteCounters {
             latency: [const { AtomicU64::new(0) }; Histogram::BUCKETS],
             latency_sum_us: AtomicU64::new(0),
             failed: AtomicU64::new(0),
+            maintenance: Mutex::default(),
+        }
+    }
+
+    /// Notes the time if the maintenance page is switched on or off.
+    pub(crate) fn set_maintenance(&self, is_on: bool) {
+        let mut times = lock(&self.maintenance);
+        match (times.on > times.off, is_on) {
+            (false, true) => times.on = Some(Timestamp::now()),
+            (true, false) => times.off = Some(Timestamp::now()),
+            _ => {}
         }
     }
 
@@ -187,6 +212,7 @@ impl SiteCounters {
         SiteTraffic {
             since: self.since,
             traffic,
+            maintenance: *lock(&self.maintenance),
         }
     }
 }

@@ -43,7 +43,8 @@ impl Report {
 
     /// Returns whether it is well, and nothing unusual is in its history either.
     pub(super) fn is_uneventful(&self) -> bool {
-        self.is_well() && !self.has_incident()
+        let mut kinds = self.entries.iter().map(|entry| entry.kind);
+        self.is_well() && !kinds.any(|kind| matches!(kind, Kind::Incident | Kind::RolledBack))
     }
 
     fn has_incident(&self) -> bool {

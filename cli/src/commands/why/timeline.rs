@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use client::Client;
 use jiff::{SignedDuration, Zoned};
-use telemetry::timeline::{self, Entry};
+use telemetry::timeline::{self, Deployment, Entry};
 use telemetry::{Names, Query, Resolution, UsageDetail, Window};
 
 use super::report::Report;
@@ -16,6 +17,12 @@ use crate::recorded::{Recorded, time_range};
 const DEFAULT_TIME: SignedDuration = SignedDuration::from_mins(15);
 const MAX_STEPS: u16 = 360;
 const MAX_LINES: usize = 40;
+/// A longer timeline also groups the entries that repeat in turn, which hides their order.
+const MAX_SHORT_LINES: usize = 20;
+/// How many different entries may repeat in turn and still be grouped.
+const MAX_IN_TURN: usize = 3;
+/// After this long, an entry that repeats gets a new line.
+const MAX_PAUSE: SignedDuration = SignedDuration::from_mins(10);
 
 /// Returns the timeline as text. Without `since`, that is empty if nothing has happened.
 pub(super) fn describe(
@@ -39,7 +46,7 @@ pub(super) fn describe(
     let now = Zoned::now();
     let time = time_range(since, None, DEFAULT_TIME, Resolution::Coarse.retention())?;
     let window = Window::plotted(time, now.timestamp(), MAX_STEPS);
-    let names = Names::Typed(applications.into_iter().collect());
+    let names = Names::Applications(applications.clone());
     let recorded = Recorded::of(invocation)?;
     let reply = recorded.ask_available(&Query {
         selection: names.clone().into(),
@@ -47,11 +54,19 @@ pub(super) fn describe(
         usage: UsageDetail::All,
         ..Query::default()
     })?;
-    if since.is_some() {
+    if since.is_some() || !reply.absent.is_empty() {
         recorded.warn_of_missing(&reply);
     }
 
-    let entries = timeline::entries(&reply, &window, &names);
+    let mut deployments = Vec::new();
+    for application in &applications {
+        deployments.extend(of_project(application, invocation)?);
+        if let Recorded::Cluster(client) = &recorded {
+            deployments.extend(of_stack(application, client)?);
+        }
+    }
+
+    let entries = timeline::entries(&reply, &window, &names, &deployments);
     Ok(match (&entries[..], since) {
         ([], None) => String::new(),
         ([], Some(_)) if reply.frames().next().is_none() => {
@@ -62,7 +77,60 @@ pub(super) fn describe(
     })
 }
 
-/// Formats the entries in the time zone of `now`. Equal ones in a row share a line.
+/// Returns the deployments of this host's project with that name, if there is one.
+fn of_project(name: &str, invocation: &Invocation) -> Result<Vec<Deployment>, Failure> {
+    if !invocation.is_local() {
+        return Ok(Vec::new());
+    }
+
+    let engine = invocation.engine_without_heal()?;
+    let history = project::Runner::new(&engine, name, &|_| {}).history()?;
+    let deployments = history.into_iter().map(|known| Deployment {
+        application: name.to_owned(),
+        is_of_stack: false,
+        number: known.number,
+        time: known.began.unwrap_or(known.time),
+        reason: known.reason,
+        commit: known.project.commit,
+        changes: known.changes,
+        failure: known.error.map(|why| format!("failed: {why}")),
+    });
+    Ok(deployments.collect())
+}
+
+/// Returns the deployments of the stack with that name, if there is one.
+fn of_stack(name: &str, client: &Client) -> Result<Vec<Deployment>, Failure> {
+    let history = client.find_stack(name)?.unwrap_or_default().deployments;
+    let deployments = history.into_iter().map(|known| Deployment {
+        application: name.to_owned(),
+        is_of_stack: true,
+        number: known.number,
+        time: known.meta.created_at.into(),
+        reason: known.reason,
+        commit: Some(known.spec.commit).filter(|commit| !commit.is_empty()),
+        changes: known.changes,
+        failure: Some(known.error).filter(|error| !error.is_empty()),
+    });
+    Ok(deployments.collect())
+}
+
+/// Groups the entries that repeat. Up to `in_turn` different ones may alternate, as in a crash loop.
+fn series(entries: &[Entry], in_turn: usize) -> Vec<Vec<&Entry>> {
+    let mut all: Vec<Vec<&Entry>> = Vec::new();
+    for entry in entries {
+        let is_continued = |series: &&mut Vec<&Entry>| {
+            let last = series[series.len() - 1];
+            last.text == entry.text && entry.time <= last.time + MAX_PAUSE
+        };
+        match all.iter_mut().rev().take(in_turn).find(is_continued) {
+            Some(series) => series.push(entry),
+            None => all.push(vec![entry]),
+        }
+    }
+    all
+}
+
+/// Formats the entries in the time zone of `now`. Those that repeat share a line.
 fn lines(entries: &[Entry], now: &Zoned) -> String {
     let clock = |entry: &Entry| {
         let time = entry.time.to_zoned(now.time_zone().clone());
@@ -75,9 +143,10 @@ fn lines(entries: &[Entry], now: &Zoned) -> String {
         time.strftime(format).to_string()
     };
 
-    let series: Vec<&[Entry]> = entries
-        .chunk_by(|one, next| one.text == next.text)
-        .collect();
+    let series = match series(entries, 1) {
+        short if short.len() <= MAX_SHORT_LINES => short,
+        _ => series(entries, MAX_IN_TURN),
+    };
     let left_out = series.len().saturating_sub(MAX_LINES);
     let mut text = format!("\nWhat has happened (times in {}):\n", now.strftime("%Z"));
     if left_out > 0 {
@@ -85,12 +154,45 @@ fn lines(entries: &[Entry], now: &Zoned) -> String {
     }
 
     for equal in &series[left_out..] {
-        let repeated = match equal {
+        let repeated = match equal[..] {
             [_, .., last] => format!(" ({} times, until {})", equal.len(), clock(last)),
             _ => String::new(),
         };
-        let first = &equal[0];
+        let first = equal[0];
         text += &format!("  {}  {}{repeated}\n", clock(first), one_line(&first.text));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use jiff::tz::TimeZone;
+
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_has_two_lines_and_a_later_crash_its_own() {
+        let entry = |minute, text: &str| Entry {
+            time: Timestamp::UNIX_EPOCH + SignedDuration::from_mins(minute),
+            text: text.to_owned(),
+        };
+        let mut entries = Vec::new();
+        for minute in 0..30 {
+            entries.extend([
+                entry(minute, "web exited"),
+                entry(minute, "web was restarted"),
+            ]);
+        }
+        entries.push(entry(60, "web exited"));
+
+        let expected = "
+What has happened (times in UTC):
+  00:00:00  web exited (30 times, until 00:29:00)
+  00:00:00  web was restarted (30 times, until 00:29:00)
+  01:00:00  web exited
+";
+        let now = Timestamp::UNIX_EPOCH.to_zoned(TimeZone::UTC);
+        assert_eq!(lines(&entries, &now), expected);
+    }
 }

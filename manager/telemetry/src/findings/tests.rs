@@ -183,6 +183,7 @@ fn an_oom_kill_has_the_numbers_of_its_container_and_not_those_of_all_replicas() 
                     took: Duration::from_mins(5),
                 };
                 let kill = OomKill {
+                    time: frame.start,
                     container: "web.2".to_owned(),
                     limit_kib: Some(200 << 10),
                     growth: Some(growth),

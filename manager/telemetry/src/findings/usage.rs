@@ -4,7 +4,7 @@ use diagnosis::Kind;
 use jiff::{SignedDuration, Timestamp};
 
 use super::finding::{Finding, clock, quoted};
-use crate::frame::{Frame, MemoryGrowth, OomKill, Usage};
+use crate::frame::{Frame, OomKill, Usage};
 use crate::reply::{Reply, Step};
 use crate::text;
 
@@ -48,7 +48,7 @@ pub(super) fn oom_kills(service: &str, reply: &Reply, now: Timestamp) -> Option<
         .max_by_key(|frame| frame.start)?;
     let kill = last.kills.get(service);
 
-    let time = clock(last.start, now);
+    let time = clock(kill.map_or(last.start, |kill| kill.time), now);
     let place = kill.map_or_else(String::new, |kill| format!(" in {}", kill.container));
     let mut cause = match reply.frames().map(kills_in).fold(0, u64::saturating_add) {
         1 => format!("it ran out of memory at about {time}{place} (an OOM kill)"),
@@ -56,7 +56,7 @@ pub(super) fn oom_kills(service: &str, reply: &Reply, now: Timestamp) -> Option<
             "it ran out of memory {count} times in the last 24 hours (OOM kills), last at about {time}{place}"
         ),
     };
-    cause.extend(kill.map(memory_before));
+    cause.extend(kill.map(text::memory_before));
 
     Some(Finding {
         kind: Kind::Incident,
@@ -72,40 +72,14 @@ pub(super) fn oom_kills(service: &str, reply: &Reply, now: Timestamp) -> Option<
 const MORE_MEMORY: &str =
     "if it was at its limit, give it more memory, and otherwise free some on its host";
 
-/// Describes the memory of the container that was killed.
-fn memory_before(kill: &OomKill) -> String {
-    let usage = match kill.growth {
-        None => String::new(),
-        Some(growth) if has_grown(growth) => format!(
-            "; before that, its memory grew from {} to {} in {}",
-            text::memory(growth.from_kib),
-            text::memory(growth.to_kib),
-            spec::duration::rough(growth.took)
-        ),
-        Some(growth) => format!(
-            "; before that, it used at most {}",
-            text::memory(growth.to_kib)
-        ),
-    };
-
-    match kill.limit_kib {
-        Some(limit) => format!("{usage}; its limit was {}", text::memory(limit)),
-        None => format!("{usage}; it had no limit"),
-    }
-}
-
 /// Only memory that has crept up to its limit looks like a leak.
 fn remedy(kill: &OomKill) -> &'static str {
     match (kill.growth, kill.limit_kib) {
         (Some(growth), Some(limit)) if growth.to_kib < limit / 4 * 3 => {
             "unless its host ran out, it took the rest within seconds: look for a large request or job, or give it more memory"
         }
-        (Some(growth), Some(_)) if has_grown(growth) => "look for a leak, or give it more memory",
+        (Some(growth), Some(_)) if growth.is_marked() => "look for a leak, or give it more memory",
         (_, None) => "its host ran out of memory: free some, or give its containers limits",
         _ => MORE_MEMORY,
     }
-}
-
-fn has_grown(growth: MemoryGrowth) -> bool {
-    growth.from_kib < growth.to_kib / 4 * 3
 }

@@ -300,6 +300,7 @@ impl State {
                 .traffic
                 .entry(traffic_key(route))
                 .or_insert_with(|| Arc::new(SiteCounters::new()));
+            traffic.set_maintenance(!route.options.maintenance.is_empty());
             let target = Arc::new(Target {
                 service: route.service.clone(),
                 is_changing: files::is_changing(&backends),
