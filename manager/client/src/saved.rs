@@ -29,7 +29,7 @@ pub struct SavedContext {
     pub cluster: Option<KnownCluster>,
 }
 
-/// What a manager has said about its cluster.
+/// The description of a cluster, as one of its managers has given it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownCluster {
     /// The ID of the cluster.

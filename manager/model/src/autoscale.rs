@@ -25,7 +25,7 @@ pub struct Autoscale {
     pub cooldown_ms: u64,
 }
 
-/// What the autoscaler did last.
+/// The last change that the autoscaler has made.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 #[prost(prost_path = "crate::wire")]
 pub struct Autoscaled {

@@ -54,7 +54,7 @@ pub struct Service {
     /// What the managers gave it.
     #[prost(message, required, tag = "12")]
     pub allocation: ServiceAllocation,
-    /// What the autoscaler did last.
+    /// The last change that the autoscaler has made.
     #[prost(message, optional, tag = "13")]
     pub autoscaled: Option<Autoscaled>,
     /// Why it can't be allocated, for people; empty if it can.

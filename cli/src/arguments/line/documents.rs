@@ -45,7 +45,7 @@ fn unknown(line: &str) -> Option<String> {
         if matches!(word, "--" | "--help") {
             return None;
         }
-        if let Some(flag) = word.strip_prefix('-') {
+        if let Some(flag) = word.strip_prefix('-').filter(|flag| !flag.is_empty()) {
             let (name, given) = flag
                 .split_once('=')
                 .map_or((flag, false), |(name, _)| (name, true));
