@@ -348,6 +348,11 @@ impl Executor for EngineExecutor {
                 streams.map_err(Failure::io("attach to", container))?,
             );
         }
+
+        // Nobody is going to watch a container that has ended at once.
+        if matches!(started.observed, Observed::Exited { .. }) {
+            self.end_of(container).await?;
+        }
         Ok(started)
     }
 
