@@ -1,7 +1,7 @@
 //! Gathers the list of the cluster's problems: see the crate `diagnosis`.
 //!
 //! [`all`] is that list. `ListProblems` and the metrics return it, and the dashboard's stream keeps
-//! it current from the same three parts: [`of_cluster`], [`of_node`] and [`of_service`].
+//! it current from the same three parts: [`add_of_cluster`], [`of_node`] and [`of_service`].
 
 mod exposure;
 mod node;
