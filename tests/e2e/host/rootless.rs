@@ -101,6 +101,9 @@ fn a_user_pulls_and_runs_containers() {
     assert_eq!((owner("root"), owner("alice")), (ann.id, 700_999));
     ann.minictl("exec -u alice one id -u").ok().prints("1000");
     ann.minictl("top one").ok().has("sleep 1000");
+    ann.minictl(format!("debug --image {image} one sh -c 'sleep 1; ps'"))
+        .ok()
+        .has("sleep 1000");
     run("--network none --pid container:one", "ps")
         .ok()
         .has("sleep 1000");
