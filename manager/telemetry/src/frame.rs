@@ -62,6 +62,8 @@ pub enum ChangeKind {
     MaintenanceOn,
     /// A site has stopped answering with its maintenance page.
     MaintenanceOff,
+    /// A container has failed its health check too often in a row.
+    Unhealthy,
 }
 
 /// The numbers of one container in which a process was killed for lack of memory.

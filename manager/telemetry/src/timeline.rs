@@ -195,6 +195,7 @@ fn describe(
         ChangeKind::Stopped => "was stopped",
         ChangeKind::Paused => "was paused",
         ChangeKind::Unpaused => "was unpaused",
+        ChangeKind::Unhealthy => "became unhealthy",
         ChangeKind::MaintenanceOn | ChangeKind::MaintenanceOff => return None,
     };
     Some(format!("{service} {what}{place}"))

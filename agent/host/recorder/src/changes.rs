@@ -39,6 +39,8 @@ impl ChangeTracker {
             "start" => (None, Some(ChangeKind::Started(None))),
             "pause" => (phase, Some(ChangeKind::Paused)),
             "unpause" => (phase, Some(ChangeKind::Unpaused)),
+            // A container that is being stopped may fail its check first.
+            "health_status: unhealthy" if !is_signalled => (phase, Some(ChangeKind::Unhealthy)),
             "kill" if phase == Some(Phase::Ended) || is_signalled => (phase, None),
             "kill" if attribute("signal") == Some(SIGKILL) => (Some(Phase::Killed), None),
             "kill" => (Some(Phase::Signalled(event.time)), None),
@@ -86,13 +88,19 @@ mod tests {
             let event = Event {
                 time: Timestamp::UNIX_EPOCH + SignedDuration::from_mins(minute),
                 kind: EventKind::Container,
-                action: action.to_owned(),
+                action: action.replace("unhealthy", "health_status: unhealthy"),
                 id: "web".to_owned(),
                 attributes: BTreeMap::new(),
             };
             changes.extend(tracker.follow(&event.with("signal", number).with("exitCode", number)));
         }
         changes
+    }
+
+    #[test]
+    fn a_container_that_is_being_stopped_does_not_become_unhealthy() {
+        assert_eq!(changes("unhealthy kill:15 die:0"), [Unhealthy, Stopped]);
+        assert_eq!(changes("kill:15 unhealthy die:0"), [Stopped]);
     }
 
     #[test]
