@@ -48,15 +48,19 @@ pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
 /// Reports on whatever has this name.
 fn of_name(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> {
     let full_name = full_name(name.to_owned(), invocation);
+    // A service of this directory is not the one that another application has with its name.
+    let is_service_here = full_name != name;
+
     let failure = match reports(&full_name, invocation) {
-        Ok(found) => return Ok(found),
+        Ok(found) if !found.is_empty() => return Ok(found),
+        Ok(_) if is_service_here => {
+            let advice = "if it is not deployed yet, run `minictl up -d`";
+            return Err(unknown(&full_name, invocation).with_advice(advice));
+        }
+        Ok(_) => unknown(name, invocation),
+        Err(failure) if is_service_here => return Err(failure),
         Err(failure) => failure,
     };
-
-    // A service of this directory is not the one that another application has with its name.
-    if full_name != name {
-        return Err(failure.with_advice("if it is not deployed yet, run `minictl up -d`"));
-    }
 
     // If it is no site either, the first failure says more.
     if let Ok(Some(found)) = of_site(name, invocation) {
@@ -72,7 +76,11 @@ fn of_this_application(invocation: &Invocation) -> Result<Vec<Report>, Failure> 
         Failure::new("there is no compose file here; name a container, project or service, such as `minictl why web`")
     })?;
     if let Some(stack) = stack_here(invocation)? {
-        return reports(&stack, invocation);
+        let found = reports(&stack, invocation)?;
+        if found.is_empty() {
+            return Err(unknown(&stack, invocation));
+        }
+        return Ok(found);
     }
     request.only_printed = true;
     let (project, _) = compose::load_project(&request).map_err(|error| Failure::of(&error))?;
@@ -100,7 +108,8 @@ fn of_site(name: &str, invocation: &Invocation) -> Result<Option<Vec<Report>>, F
     Ok(Some(found).filter(|found| !found.is_empty()))
 }
 
-/// Reports on each object that the name stands for. This host is searched first.
+/// Reports on each object that the name stands for. This host is searched first. Returns no
+/// report if nothing has that name, and fails if that can't be known here.
 fn reports(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> {
     let here = invocation
         .is_local()
@@ -137,7 +146,7 @@ fn reports(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> 
         return Ok(found);
     }
     let Some(here) = here else {
-        return Err(not_in_cluster("service, task or stack", name));
+        return Ok(Vec::new());
     };
     // Without access to this host's containers, the name may be one of them.
     here.engine?;
@@ -147,9 +156,22 @@ fn reports(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> 
         )
         .into());
     }
-    Err(Failure::new(format!(
+    if matches!(here.daemon, checkup::Daemon::Worker) {
+        return Err(Failure::new(format!(
+            "nothing on this host is named {name}, and a worker can't look up its cluster's services; run this on a manager"
+        )));
+    }
+    Ok(Vec::new())
+}
+
+/// The failure for a name that nothing has.
+fn unknown(name: &str, invocation: &Invocation) -> Failure {
+    if !invocation.is_local() {
+        return not_in_cluster("service, task or stack", name);
+    }
+    Failure::new(format!(
         "no container, project, service, task or stack is named {name}; see `minictl site ls`, `minictl ps -a`, or `minictl service ls` on a manager"
-    )))
+    ))
 }
 
 fn lines(log: &[u8]) -> Vec<String> {
