@@ -92,6 +92,11 @@ const TIMELINE: &str = r#"
     code 1 env V='3; exit 5' minictl up -d --wait
     prints 'deployment 3 of shop began' story; prints 'result: ' story
     eventually prints 'web exited with code 5' story
+
+    echo 'services: {web: {healthcheck: {test: exit 1, interval: 100ms, retries: 1}}}' >../sick.yaml
+    code 1 minictl compose -f compose.yaml -f ../sick.yaml up -d --wait
+    eventually prints 'web became unhealthy' story
+    refuses 'did you mean `web`' minictl stats --since 1h wep
 "#;
 
 fn script(server: &str, parts: &[&str]) -> String {
@@ -155,6 +160,11 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
     ];
     lab.laptop(&shop_script(&cluster, &script(&manager, &parts)))
         .ok();
+    let on_worker = format!(
+        "export IMAGE={BUSYBOX} COMPOSE_PROJECT_NAME=blog; refuses 'run this on a manager' minictl why web"
+    );
+    in_shop(&cluster, "node2", &on_worker);
+
     for node in ["node1", "node2"] {
         cluster
             .on(node, "ps -aq --filter is-task=false")

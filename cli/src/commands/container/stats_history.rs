@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use spec::units::decimal;
 use telemetry::{Frame, Names, Query, Resolution, Usage, UsageDetail, Window, text};
 
+use super::suggest::with_similar_name;
 use crate::arguments::container::information::StatsArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -37,13 +38,10 @@ const COLUMNS: Columns = Columns {
         "Node",
         "PeakMem",
         "PeakAt",
-        "Mem",
         "OOMKills",
         "Restarts",
         "CPU",
         "Throttled",
-        "NetIO",
-        "BlockIO",
     ],
 };
 
@@ -102,7 +100,10 @@ pub(super) fn summarize(since: &str, args: &StatsArgs, invocation: &Invocation) 
         .iter()
         .find(|name| !rows.iter().any(|row| row.is_named(name)))
     {
-        return Err(format!("found no records of a service or node {unknown} in that time; without a name, all are listed").into());
+        let failure = Failure::new(format!(
+            "found no records of a service or node {unknown} in that time; without a name, all are listed"
+        ));
+        return Err(with_similar_name(failure, unknown, invocation));
     }
     rows.retain(|row| names.is_empty() || names.iter().any(|name| row.is_named(name)));
     rows.sort_by_key(|row| (row.service.is_none(), Reverse(row.usage.peak_memory_kib)));
