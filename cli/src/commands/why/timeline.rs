@@ -114,7 +114,7 @@ fn of_stack(name: &str, client: &Client) -> Result<Vec<Deployment>, Failure> {
     Ok(deployments.collect())
 }
 
-/// Groups the entries that repeat. Up to `in_turn` different ones may alternate, as in a crash loop.
+/// Groups repeated entries. Up to `in_turn` different ones may alternate, as in a crash loop.
 fn series(entries: &[Entry], in_turn: usize) -> Vec<Vec<&Entry>> {
     let mut all: Vec<Vec<&Entry>> = Vec::new();
     for entry in entries {

@@ -227,19 +227,6 @@ impl EngineExecutor {
             .map(|(process, path)| Ok((Process::of(process)?, path)))
             .transpose()
     }
-
-    /// Keeps the streams of a one-off command for a while, so that its caller can ask for them.
-    fn keep_streams(&self, container: &str, streams: Streams) {
-        self.0.streams.add(container, streams);
-        let inner = Arc::downgrade(&self.0);
-        let container = container.to_owned();
-        tokio::spawn(async move {
-            tokio::time::sleep(streams::ATTACH_TIMEOUT).await;
-            if let Some(inner) = inner.upgrade() {
-                drop(inner.streams.take(&container));
-            }
-        });
-    }
 }
 
 #[tonic::async_trait]

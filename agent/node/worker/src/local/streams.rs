@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::v1::{ExecInput, ExecOutput};
@@ -16,13 +16,29 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::mpsc;
 
+use super::EngineExecutor;
 use super::watch::registered;
 use crate::failure::Failure;
 
 /// How long streams wait for their caller.
-pub(super) const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
 /// Ctrl-D, which ends the input of a terminal.
 const END_OF_INPUT: u8 = 4;
+
+impl EngineExecutor {
+    /// Keeps the streams of a one-off command for a while, so that its caller can ask for them.
+    pub(super) fn keep_streams(&self, container: &str, streams: Streams) {
+        self.0.streams.add(container, streams);
+        let inner = Arc::downgrade(&self.0);
+        let container = container.to_owned();
+        tokio::spawn(async move {
+            tokio::time::sleep(ATTACH_TIMEOUT).await;
+            if let Some(inner) = inner.upgrade() {
+                drop(inner.streams.take(&container));
+            }
+        });
+    }
+}
 
 /// The streams that wait for their callers, by container.
 #[derive(Debug, Default)]
