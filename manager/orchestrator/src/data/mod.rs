@@ -179,7 +179,7 @@ pub(crate) fn expand(source: &str, service: &Service, slot: u64) -> Option<Strin
 }
 
 /// Whether a node satisfies the constraints. Invalid ones are refused when a service is checked.
-pub(crate) fn suits(task: &TaskSpec, node: &Node) -> bool {
+pub fn suits(task: &TaskSpec, node: &Node) -> bool {
     let mut constraints = task.placement.constraints.iter();
     constraints.all(|text| Constraint::parse(text).is_ok_and(|parsed| parsed.matches(node)))
 }

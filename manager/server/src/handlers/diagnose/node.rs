@@ -135,12 +135,14 @@ fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<
         // Its tasks are not affected.
         return Some(problem(Kind::Unreachable, &cause, advice));
     };
-    Some(unreachable.affecting(services_that_need(view, id)))
+    Some(unreachable.affecting(services_that_need(view, node)))
 }
 
-/// Returns the IDs of the services that have a task or their data on a node, and of those that
-/// depend on a service whose data is there.
-fn services_that_need(view: &View, node_id: &str) -> BTreeSet<String> {
+/// Returns the IDs of the services that have a task on a node, of those that their data or their
+/// constraints tie to it, and of those that depend on one that is tied.
+fn services_that_need(view: &View, node: &Node) -> BTreeSet<String> {
+    let node_id = node.id.as_str();
+
     // A global service doesn't miss the task of a node that is gone.
     let stranded = view
         .tasks_on(node_id)
@@ -153,20 +155,40 @@ fn services_that_need(view: &View, node_id: &str) -> BTreeSet<String> {
             task.is_wanted() && (task.node_id == node_id || data::wait_of(view, task).is_some())
         })
     };
-    let owners: BTreeSet<&String> = view
+    let owners = view
         .claims_on(node_id)
         .filter_map(|claim| view.services().named(&claim.service_name))
-        .filter(lacks_task)
+        .filter(lacks_task);
+    let constrained = view
+        .services()
+        .iter()
+        .filter(|service| waits_for(view, service, node));
+    let tied: BTreeSet<&String> = owners
+        .chain(constrained)
         .map(|service| &service.spec.name)
         .collect();
 
     for service in view.services().iter() {
         let mut needed = service.spec.depends_on.iter();
-        if owners.contains(&service.spec.name) || needed.any(|on| owners.contains(&on.service)) {
+        if tied.contains(&service.spec.name) || needed.any(|on| tied.contains(&on.service)) {
             services.insert(service.id.clone());
         }
     }
     services
+}
+
+/// Whether a task of a service has no node, and its constraints allow `lost` but no working node.
+fn waits_for(view: &View, service: &Service, lost: &Node) -> bool {
+    let is_allowed = |node: &Node| data::suits(&service.spec.task, node);
+    let mut working = view
+        .nodes()
+        .iter()
+        .filter(|node| node.id != lost.id && node.status.state() == NodeState::Ready);
+
+    view.tasks_of(&service.id)
+        .any(|task| task.is_wanted() && task.node_id.is_empty())
+        && is_allowed(lost)
+        && !working.any(|node| is_allowed(node))
 }
 
 /// Says why a node needs a token to return. A manager renews its certificate itself.
