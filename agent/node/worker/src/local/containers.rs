@@ -43,7 +43,8 @@ impl Inner {
     }
 
     /// Waits until an exit is recorded: before that, the container looks as if it was never
-    /// started. After an exit, removes its files.
+    /// started. Every exit is seen here, so this also removes the container's in-memory files, and
+    /// gives the running tasks their writable files back.
     pub(super) fn settled(&self, mut container: Container) -> Result<Container, Failure> {
         if container.observed == Observed::Created {
             absent(self.engine.containers().wait(&container.id))?;
@@ -54,6 +55,9 @@ impl Inner {
         }
         if matches!(container.observed, Observed::Exited { .. }) {
             self.forget_files(&container.id)?;
+            if let Err(failure) = self.writable_files.hand_back(&self.engine, &container.id) {
+                tracing::warn!(%failure, "running tasks keep the files of one that has ended");
+            }
         }
         Ok(container)
     }

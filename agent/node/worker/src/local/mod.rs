@@ -317,11 +317,13 @@ impl Executor for EngineExecutor {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
-            let _guard = inner.writable_files.update(&inner.engine, &assigned)?;
+            let turn = inner.writable_files.update(&inner.engine, &assigned)?;
             let started = inner
                 .engine
                 .containers()
                 .start(&id, run_spec::stdio(&assigned))?;
+            drop(turn);
+
             for warning in started.warnings {
                 tracing::warn!(task = assigned.task.id, warning, "a task was started");
             }
@@ -334,11 +336,6 @@ impl Executor for EngineExecutor {
                 container,
                 streams.map_err(Failure::io("attach to", container))?,
             );
-        }
-
-        // Nobody is going to watch a container that has ended at once.
-        if matches!(started.observed, Observed::Exited { .. }) {
-            self.end_of(container).await?;
         }
         Ok(started)
     }

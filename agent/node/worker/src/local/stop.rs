@@ -35,9 +35,6 @@ impl EngineExecutor {
         let wait = move |inner: &Inner| {
             absent(inner.engine.containers().wait(&id))?;
             inner.forget_files(&id)?;
-            if let Err(failure) = inner.writable_files.hand_back(&inner.engine, &id) {
-                tracing::warn!(%failure, "running tasks keep the files of one that has ended");
-            }
             inner.look(&id)
         };
         self.blocking("waiting for a container", wait).await
