@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dockerfile::{Config, Dockerfile, Ignore, Options, Planned};
+use dockerfile::{Config, Dockerfile, Ignore, Options, PlanOutcome};
 
 libfuzzer_sys::fuzz_target!(|data: &str| {
     let _ = Ignore::parse(data);
@@ -11,8 +11,8 @@ libfuzzer_sys::fuzz_target!(|data: &str| {
         return;
     };
     let options = Options::default();
-let mut images = BTreeMap::new();
-    while let Ok(Planned::NeedsImages(missing)) = dockerfile::plan(&file, &options, &images) {
+    let mut images = BTreeMap::new();
+    while let Ok(PlanOutcome::NeedsImages(missing)) = dockerfile::plan(&file, &options, &images) {
         images.extend(missing.into_keys().map(|name| (name, Config::default())));
     }
 });
