@@ -294,5 +294,5 @@ fn day() -> Vec<Row> {
         unit: "ms",
         bar: Bar::limit(Below(600.0)).goal(Below(300.0)),
     };
-    vec![row("card"), row("panel")]
+    vec![row("row"), row("panel")]
 }

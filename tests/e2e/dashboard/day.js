@@ -6,11 +6,13 @@ const ROUNDS = 7;
 
 /** In the page: chooses a range, and returns the milliseconds until a reply of this type has been painted. */
 function choose([seconds, type]) {
+  // A row has 90 steps for a quarter of an hour, and 48 for a day.
+  const isShort = (data) => (type === "trends" ? JSON.parse(data).sites[0].history.length > 70 : data.includes('"step":10,'));
   const began = performance.now();
   Object.assign(document.querySelector("#range"), { value: seconds }).dispatchEvent(new Event("change"));
   return new Promise((done) => {
     socket.addEventListener("message", ({ data }) => {
-      const isAnswer = data.startsWith(`{"type":"${type}"`) && data.includes('"step":10,') === (seconds === 900);
+      const isAnswer = data.startsWith(`{"type":"${type}"`) && isShort(data) === (seconds === 900);
       if (isAnswer) requestAnimationFrame(() => setTimeout(() => done(performance.now() - began)));
     });
   });
@@ -28,8 +30,8 @@ withPage(async (page) => {
     return times.sort((a, b) => a - b)[ROUNDS >> 1];
   };
   await shows(page, "#sites", "site0.test");
-  const card = await median("trends");
+  const row = await median("trends");
   await page.click("#sites h3 a");
   await shows(page, "#plots", "Latency");
-  console.log(JSON.stringify({ card, panel: await median("plots") }));
+  console.log(JSON.stringify({ row, panel: await median("plots") }));
 });
