@@ -175,6 +175,33 @@ impl Program {
     }
 }
 
+/// Notices that a program has missed its stop signal because it was still starting. The kernel
+/// discards a signal for which process 1 has no handler (pid_namespaces(7)), so a handler that
+/// appears later has never been called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HandlerWatch {
+    had_handler: bool,
+}
+
+impl HandlerWatch {
+    /// The time between two looks at the handler, during the grace period.
+    pub const INTERVAL: Duration = Duration::from_millis(100);
+
+    /// Begins to watch a program, just before it gets the signal.
+    pub fn new(has_handler: bool) -> HandlerWatch {
+        HandlerWatch {
+            had_handler: has_handler,
+        }
+    }
+
+    /// Whether the signal has to be sent again. A program that has kept its handler never gets a
+    /// second one, which would make many workers drop their job.
+    pub fn must_repeat_signal(&mut self, has_handler: bool) -> bool {
+        let had_handler = std::mem::replace(&mut self.had_handler, has_handler);
+        has_handler && !had_handler
+    }
+}
+
 /// Work that a stop may have cut short. Its text follows the name of the task, and has the remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
@@ -250,6 +277,24 @@ mod tests {
             since_sent: Duration::from_secs(sent),
             awaits_answer: received < sent,
             ..Connection::default()
+        }
+    }
+
+    #[test]
+    fn a_signal_is_repeated_only_for_a_new_handler() {
+        // Whether there is a handler before the signal and at each look; how often it is repeated.
+        for (program, before, looks, expected) in [
+            ("a worker at work", true, [true, true, true], 0),
+            ("a shell", false, [false, false, false], 0),
+            ("a handler that runs once", true, [false, false, false], 0),
+            ("Python that starts", false, [false, true, true], 1),
+            ("Node.js that starts", true, [false, true, true], 1),
+        ] {
+            let mut watch = HandlerWatch::new(before);
+            let repeats = looks
+                .into_iter()
+                .filter(|has_handler| watch.must_repeat_signal(*has_handler));
+            assert_eq!(repeats.count(), expected, "{program}");
         }
     }
 

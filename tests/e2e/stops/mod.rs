@@ -36,6 +36,8 @@ impl Shop {
         self.host()
             .write_file("shop/worker.js", include_str!("worker.js"));
         self.host()
+            .write_file("shop/slow-start.js", include_str!("slow-start.js"));
+        self.host()
             .write_file("shop/release.js", include_str!("release.js"));
         self
     }
@@ -193,6 +195,7 @@ in_both_modes!(
     an_upload_outlasts_an_update_or_is_reported,
     a_task_that_stops_first_serves_until_its_upload_has_ended,
     a_worker_finishes_its_job_or_is_reported,
+    a_program_that_is_still_starting_gets_its_stop_signal,
     one_old_task_stays_in_reserve
 );
 
@@ -321,6 +324,26 @@ fn a_worker_finishes_its_job_or_is_reported(shop: &Shop) {
     });
     shop.run("rm done; minictl down")
         .refused(0, &["was killed 1 s"]);
+}
+
+fn a_program_that_is_still_starting_gets_its_stop_signal(shop: &Shop) {
+    // Without its signal, it would be killed after the grace period, or keep the volume for as long
+    // as a job may take.
+    let keys = format!(
+        "command: /shop/slow-start.js, init: false, {VOLUME}, deploy: {{update_config: {{monitor: 1s}}}}"
+    );
+    let is_starting = |version| {
+        shop.until(&format!("minictl compose logs | grep 'starting {version}'"));
+    };
+    shop.up(1, &keys);
+    is_starting(1);
+
+    let update = shop.up(2, &keys);
+    is_starting(2);
+    let down = shop.run("minictl down");
+    for output in [update, down] {
+        assert!(!output.stderr.contains("killed"), "{output}");
+    }
 }
 
 fn one_old_task_stays_in_reserve(shop: &Shop) {

@@ -1,9 +1,10 @@
 //! Signals a task's container, kills it when its time is over, and tidies up after its end.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use engine::Status;
-use spec::stop::{GRACE_PERIOD, Program};
+use spec::stop::{GRACE_PERIOD, HandlerWatch, Program};
 use tokio::time::timeout;
 
 use super::watch::Process;
@@ -53,16 +54,19 @@ impl EngineExecutor {
             let Some(found) = absent(inner.engine.containers().get(&id))? else {
                 return Ok(None);
             };
-            let is_worker = grace.is_none() && found.is_worker();
-            let signal = &found.record.process.stop_signal;
-            ended_is_fine(inner.engine.containers().kill(&id, Some(signal)))?;
+            let program = Program {
+                is_worker: grace.is_none() && found.is_worker(),
+                handles_signal: inner.engine.containers().handles_stop_signal(&found),
+            };
+            inner.send_stop_signal(&found)?;
             if found.state.status == Status::Paused {
                 // A frozen process can't heed the signal.
                 ended_is_fine(inner.engine.containers().unpause(&id))?;
             }
-            Ok(Some((found, is_worker)))
+            Ok(Some((Arc::new(found), program)))
         };
-        let Some((found, is_worker)) = self.blocking("stopping a container", signal).await? else {
+        let Some((found, mut program)) = self.blocking("stopping a container", signal).await?
+        else {
             return Ok(());
         };
 
@@ -71,15 +75,24 @@ impl EngineExecutor {
             .and_then(|seconds| u64::try_from(seconds).ok())
             .map(Duration::from_secs);
         let mut waited = grace.or(own).unwrap_or(GRACE_PERIOD);
-        if let Ok(ended) = timeout(waited, process.ended()).await {
-            return ended;
+        let signalled_at = Instant::now();
+        let mut handler = HandlerWatch::new(program.handles_signal);
+        while let Some(left) = waited.checked_sub(signalled_at.elapsed()) {
+            if let Ok(ended) = timeout(left.min(HandlerWatch::INTERVAL), process.ended()).await {
+                return ended;
+            }
+
+            let stopping = Arc::clone(&found);
+            let look = move |inner: &Inner| {
+                let handles_signal = inner.engine.containers().handles_stop_signal(&stopping);
+                if handler.must_repeat_signal(handles_signal) {
+                    inner.send_stop_signal(&stopping)?;
+                }
+                Ok((handler, handles_signal))
+            };
+            (handler, program.handles_signal) = self.blocking("stopping a container", look).await?;
         }
 
-        let look = move |inner: &Inner| Ok(inner.engine.containers().handles_stop_signal(&found));
-        let program = Program {
-            is_worker,
-            handles_signal: self.blocking("stopping a container", look).await?,
-        };
         while may_go_on(waited, program) {
             if let Ok(ended) = timeout(INTERVAL, process.ended()).await {
                 return ended;
@@ -90,5 +103,12 @@ impl EngineExecutor {
         let id = container.to_owned();
         let kill = move |inner: &Inner| ended_is_fine(inner.engine.containers().kill(&id, None));
         self.blocking("killing a container", kill).await
+    }
+}
+
+impl Inner {
+    fn send_stop_signal(&self, container: &engine::Container) -> Result<(), Failure> {
+        let signal = &container.record.process.stop_signal;
+        ended_is_fine(self.engine.containers().kill(container.id(), Some(signal)))
     }
 }

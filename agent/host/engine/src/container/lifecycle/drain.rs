@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use spec::stop::{Connection, DRAIN_TIMEOUT, Drain, DrainStep, Loss, Traffic};
 use sys::lock::Lock;
 
+use crate::base::Base;
 use crate::container::Containers;
 use crate::container::lifecycle::retire;
 use crate::error::Result;
@@ -65,31 +66,8 @@ impl Containers<'_> {
     /// Whether the process that gets the container's stop signal has a handler for it. Behind an
     /// init, that is the init's child. A shell without a trap passes no signal on.
     pub fn handles_stop_signal(&self, container: &Container) -> bool {
-        let record = &container.record;
-        let signal = spec::signal::parse(&record.process.stop_signal);
-        let (Some(first), Ok(signal)) = (container.state.pid, signal) else {
-            return false;
-        };
-
-        let handles = |pid| {
-            let mask = status_field(pid, "SigCgt:").unwrap_or_default();
-            u64::from_str_radix(&mask, 16).is_ok_and(|mask| (mask >> (signal - 1)) & 1 == 1)
-        };
-        let is_init = |pid| {
-            (pid == first && record.spec.container.init)
-                || status_field(pid, "Name:").is_some_and(|name| INITS.contains(&&*name))
-        };
-
-        if !is_init(first) {
-            return handles(first);
-        }
-
-        // Only a container that has ended meanwhile has no processes.
-        let pids = run::pids(self.base, record).unwrap_or_default();
-        pids.into_iter().any(|pid| {
-            let parent = status_field(pid, "PPid:").and_then(|parent| parent.parse().ok());
-            !is_init(pid) && parent.is_some_and(is_init) && handles(pid)
-        })
+        let first = container.state.pid;
+        first.is_some_and(|first| has_stop_handler(self.base, &container.record, first))
     }
 
     /// Withdraws and drains a project's replica that is stopped by itself, with the `timeout` of
@@ -167,6 +145,33 @@ impl Container {
             && spec.http.is_none()
             && self.listeners().ports.is_empty()
     }
+}
+
+/// Answers [`Containers::handles_stop_signal`] for the container whose process 1 is `first`.
+pub(super) fn has_stop_handler(base: &Base, record: &Record, first: i32) -> bool {
+    let Ok(signal) = spec::signal::parse(&record.process.stop_signal) else {
+        return false;
+    };
+
+    let handles = |pid| {
+        let mask = status_field(pid, "SigCgt:").unwrap_or_default();
+        u64::from_str_radix(&mask, 16).is_ok_and(|mask| (mask >> (signal - 1)) & 1 == 1)
+    };
+    let is_init = |pid| {
+        (pid == first && record.spec.container.init)
+            || status_field(pid, "Name:").is_some_and(|name| INITS.contains(&&*name))
+    };
+
+    if !is_init(first) {
+        return handles(first);
+    }
+
+    // Only a container that has ended meanwhile has no processes.
+    let pids = run::pids(base, record).unwrap_or_default();
+    pids.into_iter().any(|pid| {
+        let parent = status_field(pid, "PPid:").and_then(|parent| parent.parse().ok());
+        !is_init(pid) && parent.is_some_and(is_init) && handles(pid)
+    })
 }
 
 /// Reads a line of proc_pid_status(5); `None` if the process has ended.

@@ -22,6 +22,7 @@ pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first process of a running container.
 pub(crate) struct Process {
     descriptor: OwnedFd,
+    pub(super) pid: i32,
     pub(crate) paused: bool,
     /// The monitor of an [orphan], which has no lock to wait for, and the
     /// file in which it reports the exit.
@@ -116,6 +117,7 @@ pub(crate) fn process(base: &Base, record: &Record) -> Result<Option<Process>> {
     let same = look()?.is_some_and(|again| again.pid == status.pid);
     Ok(same.then_some(Process {
         descriptor,
+        pid: status.pid,
         paused: status.status == Status::Paused,
         monitor: orphan::find(&base.layout, &record.id)?
             .and_then(|orphan| pidfd(orphan.monitor).ok())

@@ -1,5 +1,5 @@
-//! Stops a container and waits for its exit without polling. A pidfd reports the exit. The
-//! monitor's lock is free once the exit is recorded.
+//! Stops a container and waits for its exit. A pidfd reports the exit. The monitor's lock is free
+//! once the exit is recorded.
 //!
 //! The monitor releases its lock when it executes the exit command. Either the exit command or a
 //! waiting client then cleans up, whichever takes the container's lock first. So the exit command
@@ -11,14 +11,15 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use spec::restart::RestartPolicy;
-use spec::stop::{GRACE_PERIOD, Loss, Program};
+use spec::stop::{GRACE_PERIOD, HandlerWatch, Loss, Program};
 use sys::files::if_there;
 use sys::lock::wait_until_free;
 
 use crate::base::Base;
 use crate::container::Containers;
+use crate::container::lifecycle::drain::has_stop_handler;
 use crate::container::lifecycle::operation::Operation;
-use crate::container::lifecycle::process::{KILL_TIMEOUT, process, send};
+use crate::container::lifecycle::process::{KILL_TIMEOUT, Process, process, send};
 use crate::container::lifecycle::remove;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
@@ -191,6 +192,9 @@ pub(crate) fn wait_while_starting(base: &Base, record: &Record) -> Result<()> {
 /// container's lock is released while the process is waited for.
 fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Stopped> {
     let process = process(base, record)?;
+    let has_handler = |process: &Process| has_stop_handler(base, record, process.pid);
+    let mut handler = HandlerWatch::new(process.as_ref().is_some_and(has_handler));
+
     let mut lock = Some(lock);
     let mut loss = None;
     while let Some(process) = &process
@@ -198,6 +202,14 @@ fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Stopped> {
         && !process.wait(Some(Duration::ZERO))?
     {
         let mut state = StoredState::open(&base.layout, record)?;
+        let handles_signal = has_handler(process);
+        if handler.must_repeat_signal(handles_signal)
+            && let Some(stop) = state.get().stop()
+            && stop.signalled_at.is_some()
+        {
+            send(base, record, stop.termination.signal)?;
+        }
+
         match state.next_step()? {
             Step::Signal(signal) => {
                 send(base, record, signal)?;
@@ -209,16 +221,15 @@ fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Stopped> {
             }
             Step::AwaitExit(timeout) => {
                 drop(lock.take());
-                if !process.wait(timeout)? {
+                let pause = timeout.unwrap_or(Duration::MAX).min(HandlerWatch::INTERVAL);
+                if !process.wait(Some(pause))? {
                     lock = Lock::wait(&base.layout.container(&record.id))?;
                 }
             }
             Step::Kill(termination) => {
-                let containers = Containers::new(base);
-                let now = containers.get(&record.id);
                 let program = Program {
                     is_worker: termination.allows_overtime,
-                    handles_signal: now.is_ok_and(|now| containers.handles_stop_signal(&now)),
+                    handles_signal,
                 };
                 if program.is_worker && program.handles_signal {
                     state.apply(Input::OvertimeGranted)?;
