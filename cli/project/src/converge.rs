@@ -192,9 +192,10 @@ impl<'a> Run<'a> {
         }
 
         let name = &template.service.name;
+        let is_recorded = self.options.reason.is_some();
         Ok(self
             .history
-            .map(|history| release_of(history, name, &first_replica)))
+            .and_then(|history| release_of(history, name, &first_replica, is_recorded)))
     }
 
     /// Returns the ID of the container that `keep-old` keeps in reserve, and for how long.

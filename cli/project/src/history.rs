@@ -354,11 +354,13 @@ impl Runner<'_> {
 
 /// Returns the version that new containers of a service run: that of the deployment which has
 /// brought the same image and settings, or else that of the next one. `first_replica` has them.
+/// There is no next one if the command is not recorded as a deployment.
 pub(crate) fn release_of(
     history: &[Deployment],
     service: &str,
     first_replica: &RunSpec,
-) -> Release {
+    is_recorded: bool,
+) -> Option<Release> {
     let label = |name: &str| first_replica.container.labels.get(name);
     let runs_the_same = |deployment: &&Deployment| {
         deployment.versions.get(service).is_some_and(|version| {
@@ -366,12 +368,16 @@ pub(crate) fn release_of(
                 && Some(&version.image_id) == label(labels::IMAGE)
         })
     };
-    let earlier = history.iter().take_while(runs_the_same).last();
-    let number = earlier.map_or_else(|| next_number(history), |known| known.number);
-    Release {
+
+    let (number, time) = match history.iter().take_while(runs_the_same).last() {
+        Some(earlier) => (earlier.number, earlier.time),
+        None if is_recorded => (next_number(history), Timestamp::now()),
+        None => return None,
+    };
+    Some(Release {
         version: format!("deployment {number}"),
-        time: earlier.map_or_else(Timestamp::now, |known| known.time),
-    }
+        time,
+    })
 }
 
 fn next_number(history: &[Deployment]) -> u64 {
