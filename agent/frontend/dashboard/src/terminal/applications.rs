@@ -25,21 +25,24 @@ pub(super) enum Order {
 }
 
 pub(super) fn list(objects: &Objects, trends: &Trends, filter: &str, order: Order) -> Column {
-    let warnings = trends
-        .warnings
-        .iter()
-        .map(|warning| Line::coloured(format!("! {warning}"), Color::DarkYellow));
     let mut parts = vec![
         sites(trends, filter),
         services(objects, trends, filter, order),
         volumes(objects, filter),
-        warnings.collect(),
+        warnings(trends),
     ];
     parts.retain(|part| !part.is_empty());
     parts.join(&Line::default())
 }
 
-fn sites(trends: &Trends, filter: &str) -> Column {
+/// Says what the numbers lack.
+pub(super) fn warnings(trends: &Trends) -> Column {
+    let line = |warning| Line::coloured(format!("! {warning}"), Color::DarkYellow);
+    trends.warnings.iter().map(line).collect()
+}
+
+/// Returns a row for each site, the worst first.
+pub(super) fn sites(trends: &Trends, filter: &str) -> Column {
     let mut sites: Vec<&SiteRow> = trends.sites.iter().collect();
     sites.retain(|site| matches(filter, &[&site.name, &site.service_name]));
     let width = width_of(sites.iter().map(|site| &site.name));

@@ -47,23 +47,20 @@ pub async fn show(
     let (mut session, mut replies) = Session::open(dashboard, access);
     let mut state = State::default();
     while state.headline.is_none() {
-        let reply = replies
-            .recv()
-            .await
-            .ok_or_else(|| io::Error::other("the dashboard has stopped"))?;
-        state.apply(reply, now());
+        state.apply(next_reply(&mut replies).await?, now());
         if !state.stale.is_empty() {
             return Err(io::Error::other(state.stale));
         }
     }
+    session.handle(Request::Trends { period: PERIOD });
+
     if !stdin_is_terminal()
         || !io::stdout().is_terminal()
         || std::env::var_os("TERM").is_some_and(|name| name == "dumb")
     {
-        io::stdout().write_all(screen::plain(&state, now()).as_bytes())?;
-        return io::stdout().flush();
+        return print_once(state, replies).await;
     }
-    session.handle(Request::Trends { period: PERIOD });
+
     // Single containers are only among the tasks of their host.
     if !state.objects.services.is_empty() {
         state.page.view = state::View::Services;
@@ -84,6 +81,23 @@ pub async fn show(
         }
     }
     Ok(())
+}
+
+async fn next_reply(replies: &mut mpsc::Receiver<Reply>) -> io::Result<Reply> {
+    let reply = replies.recv().await;
+    reply.ok_or_else(|| io::Error::other("the dashboard has stopped"))
+}
+
+/// Waits for the rows of the sites, and prints the dashboard as plain text.
+async fn print_once(mut state: State, mut replies: mpsc::Receiver<Reply>) -> io::Result<()> {
+    state.trends = loop {
+        if let Reply::Trends(trends) = next_reply(&mut replies).await? {
+            break trends;
+        }
+    };
+
+    io::stdout().write_all(screen::plain(&state, now()).as_bytes())?;
+    io::stdout().flush()
 }
 
 /// Returns the arguments of `minictl` for a shell, or `None` to quit.

@@ -274,11 +274,19 @@ fn bottom(state: &State, width: usize) -> Column {
         .collect()
 }
 
-/// Everything of the first screen from top to bottom, for screen readers and pipes.
+/// The headline, the sites and the tasks from top to bottom, for screen readers and pipes.
 pub(super) fn plain(state: &State, now: Timestamp) -> String {
     const WIDTH: usize = 400;
     let mut lines = top(state, WIDTH, usize::MAX);
     lines.pop();
+
+    let mut sites = applications::sites(&state.trends, "");
+    sites.extend(applications::warnings(&state.trends));
+    if !sites.is_empty() {
+        lines.push(Line::default());
+        lines.extend(sites);
+    }
+
     for column in board::nodes(&state.objects, "", WIDTH, state.leaders_time(now)) {
         lines.push(Line::default());
         lines.extend(column.into_iter().filter(|line| line.width() > 0));
