@@ -11,7 +11,8 @@ use crate::reply::{NodeResponse, Reply};
 use crate::text;
 use crate::window::Window;
 
-/// The new containers within this time after a deployment are taken for a part of it.
+/// The new containers within this time after a deployment has begun are taken for a part of it,
+/// unless it is known to have ended.
 const ROLLOUT_TIME: SignedDuration = SignedDuration::from_mins(2);
 /// A shorter gap in the records of a node is a restart of its daemon, which stops no task.
 const MIN_ABSENCE: SignedDuration = SignedDuration::from_secs(30);
@@ -38,6 +39,8 @@ pub struct Deployment {
     pub number: u64,
     /// When it has begun.
     pub time: Timestamp,
+    /// A time after which it has started no more containers, if one is known.
+    pub ended: Option<Timestamp>,
     /// The command, such as `up` or `rollback to 3`.
     pub reason: String,
     /// The git commit of its files, if they have one.
@@ -107,7 +110,7 @@ pub fn entries(
         for frame in &node.answer.frames {
             entries.extend(oom_kills(frame));
             for change in &frame.changes {
-                let text = describe(change, node, reply, window);
+                let text = describe(change, node, reply, window, deployments);
                 entries.extend(text.map(|text| Entry {
                     time: change.time,
                     text,
@@ -151,6 +154,7 @@ fn describe(
     node: &NodeResponse,
     reply: &Reply,
     window: &Window,
+    deployments: &[Deployment],
 ) -> Option<String> {
     let service = change.service.trim_start_matches('/');
     let is_in_cluster = reply.nodes.len() + reply.absent.len() > 1;
@@ -165,6 +169,11 @@ fn describe(
         release.service == change.service && rollout.contains(&change.time)
     });
     let latest = deployed.next_back();
+    let under_way = latest.as_ref().filter(|release| {
+        let deployment = deployments.iter().find(|known| known.has(release));
+        let ended = deployment.and_then(|known| known.ended);
+        ended.is_none_or(|ended| change.time <= ended)
+    });
     let others = running_elsewhere(change, node, reply, window);
 
     let what = match &change.kind {
@@ -177,10 +186,10 @@ fn describe(
                 former.name, node.name
             ));
         }
-        ChangeKind::Started(None) if latest.is_some() => return None,
+        ChangeKind::Started(None) if under_way.is_some() => return None,
         ChangeKind::Started(None) => "got a new container",
         ChangeKind::Started(Some(version)) => {
-            if latest.is_some_and(|release| release.version == *version) {
+            if under_way.is_some_and(|release| release.version == *version) {
                 return None;
             }
             return Some(format!("{service} got a new container{place} ({version})"));
@@ -439,6 +448,29 @@ mod tests {
     }
 
     #[test]
+    fn a_replica_that_is_added_just_after_a_deployment_is_not_part_of_it() {
+        let mut node = node("node1", 0..600);
+        let started = ChangeKind::Started(Some("deployment 3".to_owned()));
+        node.answer.frames[1].note(at(10), "shop_db", started.clone());
+        node.answer.frames[2].note(at(20), "shop_db", started);
+
+        let deployment = Deployment {
+            application: "shop".to_owned(),
+            is_of_stack: true,
+            number: 3,
+            time: at(0),
+            ended: Some(at(15)),
+            reason: "up".to_owned(),
+            ..Deployment::default()
+        };
+        let expected = [
+            "deployment 3 of shop began (up)",
+            "shop_db got a new container (deployment 3)",
+        ];
+        assert_eq!(texts(vec![node], &[deployment]), expected);
+    }
+
+    #[test]
     fn a_deployment_stands_before_what_it_has_caused_in_the_same_step() {
         let mut node = node("node1", 0..600);
         let frame = &mut node.answer.frames[0];
@@ -457,6 +489,7 @@ mod tests {
             is_of_stack: true,
             number: 3,
             time: at(0),
+            ended: None,
             reason: "up".to_owned(),
             commit: Some("1a2b3c4".to_owned()),
             changes: vec!["db: image".to_owned()],

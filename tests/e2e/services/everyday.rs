@@ -26,6 +26,7 @@ services:
     command: [sh, -c, 'echo rows >/tmp/index.html; exec httpd -f -p 127.0.0.1:5432 -h /tmp']
 END
     page() { curl -sS -w ' %{http_code}' -H 'Host: shop.test' http://$SERVER:8080/; }
+    story() { minictl why db --since 1h || true; }
     minictl up -d --wait
 "#;
 
@@ -84,8 +85,15 @@ const MAINTENANCE: &str = r#"
     minictl maintenance off; prints 'page 2' page; prints live minictl site ls
 "#;
 
+/// The history keeps one start of a service for each ten seconds.
+const SCALING: &str = r#"
+    sleep 10; V=other minictl compose scale web=2
+    eventually prints 'web got a new container' story
+    story >../story; code 1 grep 'deployment 3' ../story
+    minictl compose scale web=1
+"#;
+
 const TIMELINE: &str = r#"
-    story() { minictl why db --since 1h || true; }
     prints 'deployment 2 of shop began' story
     eventually prints 'web was switched off' story; prints 'web was switched on' story
 
@@ -120,6 +128,7 @@ fn a_project_has_one_name_for_each_service() {
 
         prints 'in maintenance' sh -c 'minictl maintenance on; minictl doctor'
         prints 'is in maintenance' sh -c 'minictl ps 2>&1'
+        eventually prints 'maintenance shop.test' minictl ui
         minictl cluster init; refuses 'maintenance off' minictl compose adopt --apply
         minictl cluster leave --force
         minictl down; minictl up -d --wait; prints 'page 1' page
@@ -134,6 +143,7 @@ fn a_project_has_one_name_for_each_service() {
         PORT_FORWARD,
         DEBUG,
         MAINTENANCE,
+        SCALING,
         TIMELINE,
         exact_name,
     ];
@@ -155,6 +165,7 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
         PORT_FORWARD,
         DEBUG,
         MAINTENANCE,
+        SCALING,
         TIMELINE,
         refused_login,
     ];

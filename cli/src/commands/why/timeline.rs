@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use client::Client;
 use jiff::{SignedDuration, Zoned};
+use model::DeploymentOutcome;
 use telemetry::timeline::{self, Deployment, Entry};
 use telemetry::{Names, Query, Resolution, UsageDetail, Window};
 
@@ -90,6 +91,7 @@ fn of_project(name: &str, invocation: &Invocation) -> Result<Vec<Deployment>, Fa
         is_of_stack: false,
         number: known.number,
         time: known.began.unwrap_or(known.time),
+        ended: Some(known.time),
         reason: known.reason,
         commit: known.project.commit,
         changes: known.changes,
@@ -106,6 +108,8 @@ fn of_stack(name: &str, client: &Client) -> Result<Vec<Deployment>, Failure> {
         is_of_stack: true,
         number: known.number,
         time: known.meta.created_at.into(),
+        ended: (known.outcome() == DeploymentOutcome::Succeeded)
+            .then(|| known.meta.updated_at.into()),
         reason: known.reason,
         commit: Some(known.spec.commit).filter(|commit| !commit.is_empty()),
         changes: known.changes,
