@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use crate::row::Bound::{AtMost, Below};
+use crate::row::Bound::Below;
 use crate::row::{Bar, Row};
 
 /// The grace period of the task that ignores SIGTERM in the scenario `shutdown`, in seconds.
@@ -35,7 +35,7 @@ pub(crate) fn rows() -> Vec<Row> {
             ours: number_after(&shutdown, "the shutdown took ") - GRACE_PERIOD,
             peer: None,
             unit: "s",
-            bar: Bar::limit(AtMost(5.0)),
+            bar: Bar::limit(Below(5.0)),
         },
     ]
 }
