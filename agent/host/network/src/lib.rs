@@ -24,7 +24,6 @@
 //! - An address is a lease file, a network a definition file: each is created by one system call
 //!   that only one process can win. A lock is held only while a bridge comes or goes.
 
-mod accepted;
 mod change;
 mod conflict;
 mod connect;
@@ -55,6 +54,7 @@ pub mod resolver;
 mod reuse;
 mod rootless;
 mod services;
+mod sock_diag;
 mod state;
 mod switch;
 pub mod sysctl;
@@ -64,7 +64,6 @@ pub mod transport;
 #[cfg(test)]
 mod lab;
 
-pub use accepted::accepted_connections;
 pub use error::{Error, ErrorKind, Holder, Result};
 pub use firewall::FirewallProblems;
 pub use handover::{Handover, Listeners};
@@ -83,5 +82,6 @@ pub use ports::{allow_sharing, check_ephemeral_ports, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use services::{Replica, Role, ServiceUpdate};
+pub use sock_diag::{accepted_connections, tcp_listeners};
 pub use spec::subnet::Subnet;
 pub use switch::{CableEnds, Switch, SwitchPort};

@@ -41,15 +41,22 @@ impl Container {
     /// Reads the sockets of its network namespace. Returns `None` if it doesn't run.
     pub fn sockets(&self) -> Option<Vec<Listener>> {
         let pid = self.state.pid?;
-        let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/net/{name}")).ok();
+        let tcp = network::tcp_listeners(pid).ok();
+        // The tables are slower, but need neither a privilege nor a kernel module.
+        let tcp = tcp.or_else(|| read_tables(pid, Transport::Tcp))?;
+        let udp = read_tables(pid, Transport::Udp)?;
+
         let mut found = Vec::new();
-        for (transport, name) in [(Transport::Tcp, "tcp"), (Transport::Udp, "udp")] {
-            found.extend(parse(&read(name)?, transport));
-            // A kernel may have no IPv6.
-            if let Some(table) = read(&format!("{name}6")) {
-                found.extend(parse(&table, transport));
-            }
+        for (transport, sockets) in [(Transport::Tcp, tcp), (Transport::Udp, udp)] {
+            found.extend(sockets.iter().map(|socket| Listener {
+                port: Port {
+                    transport,
+                    number: socket.port(),
+                },
+                address: socket.ip(),
+            }));
         }
+
         // These belong to the resolver.
         found.retain(|listener| listener.address != network::LOCAL_NAME_SERVER);
         found.sort();
@@ -58,20 +65,30 @@ impl Container {
     }
 }
 
+/// Reads the listening sockets of a process's network namespace from /proc.
+fn read_tables(pid: i32, transport: Transport) -> Option<Vec<SocketAddr>> {
+    let [ipv4, ipv6] = match transport {
+        Transport::Tcp => ["tcp", "tcp6"],
+        Transport::Udp => ["udp", "udp6"],
+    };
+    let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/net/{name}")).ok();
+
+    let mut found = parse(&read(ipv4)?, transport);
+    // A kernel may have no IPv6.
+    if let Some(table) = read(ipv6) {
+        found.extend(parse(&table, transport));
+    }
+    Some(found)
+}
+
 /// Reads a table such as /proc/net/tcp or udp6 (proc_net(5)).
-fn parse(table: &str, transport: Transport) -> Vec<Listener> {
+fn parse(table: &str, transport: Transport) -> Vec<SocketAddr> {
     let listening = match transport {
         Transport::Tcp => LISTEN,
         Transport::Udp => CLOSE,
     };
     let listener = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [_, local, _, state, ..] if state == listening => address(local).map(|socket| Listener {
-            port: Port {
-                transport,
-                number: socket.port(),
-            },
-            address: socket.ip(),
-        }),
+        [_, local, _, state, ..] if state == listening => address(local),
         _ => None,
     };
     table.lines().filter_map(listener).collect()
@@ -103,20 +120,14 @@ mod tests {
 
     #[test]
     fn the_kernels_tables_are_read() {
-        let read = |name: &str, transport| {
-            let table = std::fs::read_to_string(format!("/proc/net/{name}")).unwrap();
-            let listeners = parse(&table, transport);
-            let socket =
-                |listener: &Listener| SocketAddr::new(listener.address, listener.port.number);
-            listeners.iter().map(socket).collect::<Vec<_>>()
-        };
+        let read = |transport| read_tables(std::process::id().cast_signed(), transport).unwrap();
         let server = TcpListener::bind("127.0.0.9:0").unwrap();
         let client = TcpStream::connect(server.local_addr().unwrap()).unwrap();
         let datagrams = UdpSocket::bind("127.0.0.9:0").unwrap();
-        let tcp = read("tcp", Transport::Tcp);
+        let tcp = read(Transport::Tcp);
         assert!(tcp.contains(&server.local_addr().unwrap()));
         assert!(!tcp.contains(&client.local_addr().unwrap()));
-        assert!(read("udp", Transport::Udp).contains(&datagrams.local_addr().unwrap()));
+        assert!(read(Transport::Udp).contains(&datagrams.local_addr().unwrap()));
         let last_word = u32::from_ne_bytes([0, 0, 0, 1]);
         let ipv6 = address(&format!("{last_word:032X}:0050"));
         assert_eq!(ipv6, "[::1]:80".parse().ok());

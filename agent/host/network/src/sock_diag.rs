@@ -1,9 +1,9 @@
-//! What the connections to a container are doing, from sock_diag(7).
+//! The TCP listeners of a container, and what their connections are doing, from sock_diag(7).
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use netlink_sys::Socket;
@@ -27,6 +27,7 @@ const INET_DIAG_INFO: u16 = 2;
 
 // Offsets in `struct inet_diag_msg`.
 const LOCAL_PORT: usize = 4;
+const LOCAL_ADDRESS: usize = 8;
 const PEER_ADDRESS: usize = 24;
 const WRITE_QUEUE: usize = 60;
 const ATTRIBUTES: usize = 72;
@@ -43,30 +44,49 @@ const DATA_SEGMENTS_OUT: usize = 156;
 /// # Errors
 /// The process has ended, or the kernel lacks `tcp_diag`.
 pub fn accepted_connections(pid: i32) -> io::Result<Vec<(IpAddr, Connection)>> {
-    let namespace = File::open(format!("/proc/{pid}/ns/net"))?;
-    let open = || Ok(Socket::new(NETLINK_SOCK_DIAG));
-    let netlink = Netns::enter(namespace, open).map_err(io::Error::other)??;
-    let mut sockets = dump(&netlink, libc::AF_INET)?;
-    sockets.extend(dump(&netlink, libc::AF_INET6)?);
+    let mut sockets = tcp_sockets(pid, &[ESTABLISHED, SYN_RECV, CLOSE_WAIT, LISTEN])?;
 
     let listeners = sockets.extract_if(.., |socket| socket.state == LISTEN);
-    let ports: BTreeSet<u16> = listeners.map(|socket| socket.port).collect();
+    let ports: BTreeSet<u16> = listeners.map(|socket| socket.local.port()).collect();
     Ok(sockets
         .into_iter()
-        .filter(|socket| ports.contains(&socket.port) && !socket.peer.is_loopback())
+        .filter(|socket| ports.contains(&socket.local.port()) && !socket.peer.is_loopback())
         .map(|socket| (socket.peer, socket.connection))
         .collect())
 }
 
+/// Returns the addresses on which TCP sockets listen in the network namespace of a process.
+///
+/// This is much faster than /proc/net/tcp, for which the kernel also walks its table for the
+/// connections of the whole host. That table grows with the memory, and takes milliseconds.
+///
+/// # Errors
+/// The process has ended, the caller may not enter its namespace, or the kernel lacks `tcp_diag`.
+pub fn tcp_listeners(pid: i32) -> io::Result<Vec<SocketAddr>> {
+    let sockets = tcp_sockets(pid, &[LISTEN])?;
+    Ok(sockets.into_iter().map(|socket| socket.local).collect())
+}
+
 struct TcpSocket {
     state: u8,
-    port: u16,
+    local: SocketAddr,
     peer: IpAddr,
     connection: Connection,
 }
 
-fn dump(netlink: &Socket, family: i32) -> io::Result<Vec<TcpSocket>> {
-    netlink.send(&request(family), 0)?;
+/// Returns the sockets in the network namespace of a process that are in one of these states.
+fn tcp_sockets(pid: i32, states: &[u8]) -> io::Result<Vec<TcpSocket>> {
+    let namespace = File::open(format!("/proc/{pid}/ns/net"))?;
+    let open = || Ok(Socket::new(NETLINK_SOCK_DIAG));
+    let netlink = Netns::enter(namespace, open).map_err(io::Error::other)??;
+
+    let mut sockets = dump(&netlink, libc::AF_INET, states)?;
+    sockets.extend(dump(&netlink, libc::AF_INET6, states)?);
+    Ok(sockets)
+}
+
+fn dump(netlink: &Socket, family: i32, states: &[u8]) -> io::Result<Vec<TcpSocket>> {
+    netlink.send(&request(family, states), 0)?;
     let mut sockets = Vec::new();
     let mut buffer = vec![0; 32 << 10];
     loop {
@@ -87,8 +107,8 @@ fn dump(netlink: &Socket, family: i32) -> io::Result<Vec<TcpSocket>> {
     }
 }
 
-fn request(family: i32) -> Vec<u8> {
-    let states: u32 = 1 << ESTABLISHED | 1 << SYN_RECV | 1 << CLOSE_WAIT | 1 << LISTEN;
+fn request(family: i32, states: &[u8]) -> Vec<u8> {
+    let states: u32 = states.iter().fold(0, |mask, state| mask | 1 << state);
     let extensions = 1 << (INET_DIAG_INFO - 1);
     let mut bytes = Vec::new();
     bytes.extend(((HEADER_SIZE + REQUEST_SIZE) as u32).to_ne_bytes());
@@ -103,10 +123,11 @@ fn request(family: i32) -> Vec<u8> {
 
 fn parse(message: &[u8]) -> Option<TcpSocket> {
     let [family, state] = field(message, 0)?;
-    let peer = match i32::from(family) {
-        libc::AF_INET => IpAddr::from(field::<4>(message, PEER_ADDRESS)?),
-        _ => Ipv6Addr::from(field::<16>(message, PEER_ADDRESS)?).to_canonical(),
+    let address_at = |offset| match i32::from(family) {
+        libc::AF_INET => field::<4>(message, offset).map(IpAddr::from),
+        _ => field::<16>(message, offset).map(IpAddr::from),
     };
+    let port = u16::from_be_bytes(field(message, LOCAL_PORT)?);
 
     // A connection has none during its handshake.
     let info = tcp_info(message.get(ATTRIBUTES..)?).unwrap_or_default();
@@ -122,8 +143,8 @@ fn parse(message: &[u8]) -> Option<TcpSocket> {
 
     Some(TcpSocket {
         state,
-        port: u16::from_be_bytes(field(message, LOCAL_PORT)?),
-        peer,
+        local: SocketAddr::new(address_at(LOCAL_ADDRESS)?, port),
+        peer: address_at(PEER_ADDRESS)?.to_canonical(),
         connection: Connection {
             since_received,
             since_sent,
@@ -148,4 +169,29 @@ fn tcp_info(mut attributes: &[u8]) -> Option<&[u8]> {
 
 fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
     bytes.get(offset..)?.first_chunk().copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use nix::unistd::gettid;
+
+    use super::*;
+    use crate::lab::in_own_netns;
+
+    #[test]
+    fn only_the_listeners_of_the_namespace_are_returned() {
+        let _outside = TcpListener::bind("127.0.0.1:0").unwrap();
+
+        in_own_netns(|| {
+            let addresses = ["127.0.0.9:80", "0.0.0.0:443", "[::]:5432"];
+            let _listeners = addresses.map(|address| TcpListener::bind(address).unwrap());
+            let _client = TcpStream::connect(addresses[0]).unwrap();
+
+            let mut found = tcp_listeners(gettid().as_raw()).unwrap();
+            found.sort_by_key(SocketAddr::port);
+            assert_eq!(found, addresses.map(|address| address.parse().unwrap()));
+        });
+    }
 }
