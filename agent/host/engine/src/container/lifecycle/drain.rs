@@ -1,6 +1,5 @@
 //! Withdraws a container before it stops, and gathers the facts that [`spec::stop`] decides by.
 
-use std::fs;
 use std::net::IpAddr;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,20 +7,17 @@ use std::time::{Duration, Instant};
 use spec::stop::{Connection, DRAIN_TIMEOUT, Drain, DrainStep, Loss, Traffic};
 use sys::lock::Lock;
 
-use crate::base::Base;
 use crate::container::Containers;
+use crate::container::lifecycle::process::has_stop_handler;
 use crate::container::lifecycle::retire;
 use crate::error::Result;
 use crate::networking::services;
 use crate::record::{Container, Record, Status};
-use crate::run;
 use crate::sites::Sites;
 use crate::state::lock;
 
 /// The pause between two looks at the connections.
 const PAUSE: Duration = Duration::from_millis(20);
-/// Programs that run as process 1 only to pass signals on to their child.
-const INITS: [&str; 4] = ["tini", "tini-static", "dumb-init", "catatonit"];
 
 /// Keeps new requests away from a container. That lasts no longer than this value and its process,
 /// so a stop that is interrupted during the drain leaves the container serving.
@@ -145,38 +141,4 @@ impl Container {
             && spec.http.is_none()
             && self.listeners().ports.is_empty()
     }
-}
-
-/// Answers [`Containers::handles_stop_signal`] for the container whose process 1 is `first`.
-pub(super) fn has_stop_handler(base: &Base, record: &Record, first: i32) -> bool {
-    let Ok(signal) = spec::signal::parse(&record.process.stop_signal) else {
-        return false;
-    };
-
-    let handles = |pid| {
-        let mask = status_field(pid, "SigCgt:").unwrap_or_default();
-        u64::from_str_radix(&mask, 16).is_ok_and(|mask| (mask >> (signal - 1)) & 1 == 1)
-    };
-    let is_init = |pid| {
-        (pid == first && record.spec.container.init)
-            || status_field(pid, "Name:").is_some_and(|name| INITS.contains(&&*name))
-    };
-
-    if !is_init(first) {
-        return handles(first);
-    }
-
-    // Only a container that has ended meanwhile has no processes.
-    let pids = run::pids(base, record).unwrap_or_default();
-    pids.into_iter().any(|pid| {
-        let parent = status_field(pid, "PPid:").and_then(|parent| parent.parse().ok());
-        !is_init(pid) && parent.is_some_and(is_init) && handles(pid)
-    })
-}
-
-/// Reads a line of proc_pid_status(5); `None` if the process has ended.
-fn status_field(pid: i32, name: &str) -> Option<String> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let value = status.lines().find_map(|line| line.strip_prefix(name))?;
-    Some(value.trim().to_owned())
 }

@@ -1,5 +1,6 @@
 //! Signals the first process of a container, and waits for it with a pidfd.
 
+use std::fs;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -18,6 +19,8 @@ use crate::run;
 
 /// How long after SIGKILL a process may stay; only one that hangs in the kernel does.
 pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Programs that run as process 1 only to pass signals on to their child.
+const INITS: [&str; 4] = ["tini", "tini-static", "dumb-init", "catatonit"];
 
 /// The first process of a running container.
 pub(crate) struct Process {
@@ -146,4 +149,39 @@ pub(super) fn send(base: &Base, record: &Record, signal: i32) -> Result<()> {
         }
         other => other,
     }
+}
+
+/// Whether the process that gets a container's stop signal has a handler for it. That is `first`,
+/// its process 1, or the child of an init.
+pub(super) fn has_stop_handler(base: &Base, record: &Record, first: i32) -> bool {
+    let Ok(signal) = spec::signal::parse(&record.process.stop_signal) else {
+        return false;
+    };
+
+    let handles = |pid| {
+        let mask = status_field(pid, "SigCgt:").unwrap_or_default();
+        u64::from_str_radix(&mask, 16).is_ok_and(|mask| (mask >> (signal - 1)) & 1 == 1)
+    };
+    let is_init = |pid| {
+        (pid == first && record.spec.container.init)
+            || status_field(pid, "Name:").is_some_and(|name| INITS.contains(&&*name))
+    };
+
+    if !is_init(first) {
+        return handles(first);
+    }
+
+    // Only a container that has ended meanwhile has no processes.
+    let pids = run::pids(base, record).unwrap_or_default();
+    pids.into_iter().any(|pid| {
+        let parent = status_field(pid, "PPid:").and_then(|parent| parent.parse().ok());
+        !is_init(pid) && parent.is_some_and(is_init) && handles(pid)
+    })
+}
+
+/// Reads a line of proc_pid_status(5); `None` if the process has ended.
+fn status_field(pid: i32, name: &str) -> Option<String> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let value = status.lines().find_map(|line| line.strip_prefix(name))?;
+    Some(value.trim().to_owned())
 }

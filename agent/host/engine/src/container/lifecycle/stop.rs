@@ -17,9 +17,10 @@ use sys::lock::wait_until_free;
 
 use crate::base::Base;
 use crate::container::Containers;
-use crate::container::lifecycle::drain::has_stop_handler;
 use crate::container::lifecycle::operation::Operation;
-use crate::container::lifecycle::process::{KILL_TIMEOUT, Process, process, send};
+use crate::container::lifecycle::process::{
+    KILL_TIMEOUT, Process, has_stop_handler, process, send,
+};
 use crate::container::lifecycle::remove;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
