@@ -4,7 +4,7 @@
 use tests::cluster_registry::BUSYBOX;
 use tests::{Cluster, Running};
 
-use crate::services::kit::{SLEEP, cluster, create, spread, wait_for_spread};
+use crate::services::kit::{SLEEP, cluster, create, spread};
 
 #[track_caller]
 fn wait_for_doctor(cluster: &Cluster, words: &str) {
@@ -44,8 +44,7 @@ fn a_node_with_a_full_or_read_only_disk_gets_no_tasks_and_can_be_drained() {
     cluster
         .on("node1", "node update --availability drain --wait node2")
         .ok();
-    // A drain ends when the node is empty, and the successor may still be starting.
-    wait_for_spread(&cluster, "web", "node1=3");
+    assert_eq!(spread(&cluster, "web"), "node1=3");
 }
 
 #[test]

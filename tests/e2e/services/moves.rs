@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tests::Cluster;
+use tests::cluster_registry::BUSYBOX;
 
 use crate::services::kit::{
     SLEEP, cluster, containers, create, processes, running, spread, tasks, wait_for_spread,
@@ -94,6 +95,49 @@ fn tasks_of_a_drained_node_are_replaced_before_they_end() {
     assert_eq!(containers(&cluster, "node3"), [""; 0]);
 }
 
+#[testkit::settings(tier = ci)]
+#[test]
+fn a_drain_succeeds_only_when_the_successors_run() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    let on = |words: &str| cluster.on("node1", words);
+    let shared = cluster.host().path("shared").display().to_string();
+    cluster.host().sh(&format!("mkdir {shared}")).ok();
+    let start_on_node2 = |name: &str, order: &str| {
+        on("node update --availability active node2").ok();
+        on("node update --availability pause node1").ok();
+        let flags = format!(
+            "--update-order {order} --mount type=bind,source={shared},target=/shared,readonly \
+             --health-cmd 'test -e /tmp/ready' --health-start-period 60s --health-start-interval 200ms"
+        );
+        let script =
+            "test ! -e /shared/broken || exit 3; sleep 2; touch /tmp/ready; exec sleep 1000";
+        let runs = ["--init", BUSYBOX, "sh", "-c", script];
+        create(&cluster, name, &flags, &runs).ok();
+        on("node update --availability active node1").ok();
+    };
+
+    start_on_node2("slow", "stop-first");
+    on("node drain node2").ok();
+    assert_eq!(spread(&cluster, "slow"), "node1=1");
+
+    start_on_node2("worker", "stop-first");
+    cluster.host().sh(&format!("touch {shared}/broken")).ok();
+    let expected = ["node2 is empty, but worker.1 doesn't run", "exit (3)"];
+    on("node drain node2").refused(1, &expected);
+    on("why worker.1").code(1).has("worker");
+    on("service rm worker").ok();
+    cluster.host().sh(&format!("rm {shared}/broken")).ok();
+
+    start_on_node2("web", "start-first");
+    cluster.host().sh(&format!("touch {shared}/broken")).ok();
+    let drained = on("node drain node2").code(1);
+    let expected = "web.1 stays on node2: it failed on node1";
+    assert!(drained.stderr.contains(expected), "{drained}");
+    assert_eq!(containers(&cluster, "node2"), ["web.1"]);
+}
+
 #[test]
 fn a_task_ends_before_its_replacement_starts_when_a_node_is_removed() {
     let Some(cluster) = cluster(1, 2) else {
@@ -108,7 +152,7 @@ fn a_task_ends_before_its_replacement_starts_when_a_node_is_removed() {
     let flags = format!(
         "--stateless --constraint node.role==worker --mount type=bind,source={shared},target=/shared"
     );
-    let runs = [tests::cluster_registry::BUSYBOX, "sh", "-c", script];
+    let runs = [BUSYBOX, "sh", "-c", script];
     create(&cluster, "db", &flags, &runs).ok();
     let node = || running(&cluster, "db").first().map(|row| row.node.clone());
     let first = node().expect("it runs");
@@ -149,13 +193,7 @@ fn containers_keep_running_when_a_daemon_is_killed() {
     create(&cluster, "web", "--replicas 4", &SLEEP).ok();
     let script = "while [ ! -e /tmp/end ]; do sleep 0.1; done; exit 5";
     let flags = "--constraint node.hostname==node2 --restart-condition none";
-    create(
-        &cluster,
-        "ends",
-        flags,
-        &[tests::cluster_registry::BUSYBOX, "sh", "-c", script],
-    )
-    .ok();
+    create(&cluster, "ends", flags, &[BUSYBOX, "sh", "-c", script]).ok();
     let all = || (processes(&cluster, "node1"), processes(&cluster, "node2"));
     let before = all();
     // Nodes stay ready when the heartbeat interval changes.
@@ -297,7 +335,7 @@ fn removing_a_node_continues_when_the_leader_dies() {
     };
     // The first process of a container ignores SIGTERM, so it runs until the grace period ends.
     let flags = "--constraint node.hostname==node4 --stop-grace-period 12s";
-    let runs = [tests::cluster_registry::BUSYBOX, "sleep", "1000"];
+    let runs = [BUSYBOX, "sleep", "1000"];
     create(&cluster, "slow", flags, &runs).ok();
     let leader = cluster.leader("node1");
     let mut managers = ["node1", "node2", "node3"].into_iter();
@@ -324,13 +362,7 @@ fn a_task_that_a_shutdown_stops_is_not_complete_and_returns_after_the_boot() {
     let on = |words: &str| cluster.on("node1", words);
     let script = "trap 'echo saved; exit 0' INT; echo ready; sleep 1000 & wait";
     let flags = "--restart-condition on-failure --restart-delay 100ms --stop-signal SIGINT";
-    create(
-        &cluster,
-        "db",
-        flags,
-        &[tests::cluster_registry::BUSYBOX, "sh", "-c", script],
-    )
-    .ok();
+    create(&cluster, "db", flags, &[BUSYBOX, "sh", "-c", script]).ok();
     let shows = |command: &str, text: &str| {
         cluster.eventually(text, || on(command).stdout.contains(text).then_some(()));
     };

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::v1::{TaskView, VolumeSummary};
+use api::v1::{ListTasksRequest, TaskView, VolumeSummary};
 use client::Client;
 use console::warn;
 use model::{Availability, Node, OperationKind, Reason, Task, TaskState};
 use tokio::time::Instant;
+use tonic::Code;
 use waiting::{ChangeWatcher, MAX_INTERVAL};
 
 use super::requests::get;
@@ -30,12 +31,14 @@ type Slot = (String, u64);
 enum SlotState {
     /// It runs on another node, or isn't needed any more.
     Moved,
-    /// It is on its way.
+    /// It has not ended yet, or its successor is still starting.
     Moving,
-    /// It runs on, for no other node can have it: why.
+    /// It keeps running on the node, for this reason.
     Stuck(String),
-    /// It has ended, and no other node can have it: why.
+    /// It has ended, and no other node is suitable, for this reason.
     Unplaced(String),
+    /// It has ended, and its successor has a node but doesn't run, for this reason.
+    NotRunning(String),
 }
 
 /// The slots that have a task on a node.
@@ -116,8 +119,8 @@ pub(super) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
     }
 }
 
-/// Warns about tasks that can't leave the node. With `wait`, returns when the node is empty, or
-/// when it is clear that it won't be.
+/// Warns about tasks that can't leave the node. With `wait`, returns when the node is empty and
+/// its tasks run elsewhere, or when it is clear that this won't happen.
 pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait: bool) -> Outcome {
     if slots.is_empty() {
         return Ok(0);
@@ -142,7 +145,8 @@ pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait:
                 SlotState::Unplaced(why) => {
                     format!("{task} has stopped and no other node can run it: {why}")
                 }
-                SlotState::Moved | SlotState::Moving => continue,
+                // A successor often waits for a moment, for example for a dependency that moves too.
+                SlotState::Moved | SlotState::Moving | SlotState::NotRunning(_) => continue,
             };
             if warned.insert(task.clone(), line.clone()).as_ref() != Some(&line) {
                 warn(&line);
@@ -150,6 +154,10 @@ pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait:
             }
         }
         let moving = states.values().any(|state| *state == SlotState::Moving);
+        if moving {
+            changed = Instant::now();
+        }
+
         let problem = problem(name, &states);
         if !moving && problem.is_none() || !wait && (!moving || begun.elapsed() > PLACEMENT_TIMEOUT)
         {
@@ -168,24 +176,32 @@ pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait:
 /// Why the drain isn't complete; `None` if all tasks have moved or are moving.
 fn problem(node: &str, states: &BTreeMap<String, SlotState>) -> Option<String> {
     let mut stuck = Vec::new();
-    let mut ended = Vec::new();
+    let mut unplaced = Vec::new();
+    let mut not_running = Vec::new();
     for (task, state) in states {
         match state {
             SlotState::Stuck(_) => stuck.push(task.as_str()),
-            SlotState::Unplaced(_) => ended.push(task.as_str()),
+            SlotState::Unplaced(_) => unplaced.push(task.as_str()),
+            SlotState::NotRunning(why) => not_running.push(format!(
+                "{task} doesn't run ({why}); see `minictl why {task}`"
+            )),
             SlotState::Moved | SlotState::Moving => {}
         }
     }
-    match (stuck.as_slice(), ended.as_slice()) {
-        ([], []) => None,
-        ([], ended) => Some(format!(
-            "{node} is empty, but no other node can run {}",
-            ended.join(", ")
-        )),
-        (stuck, _) => Some(format!(
-            "{node} is not empty: {} can't move",
-            stuck.join(", ")
-        )),
+
+    if !stuck.is_empty() {
+        let stuck = stuck.join(", ");
+        Some(format!("{node} is not empty: {stuck} can't move"))
+    } else if !unplaced.is_empty() {
+        let unplaced = unplaced.join(", ");
+        Some(format!(
+            "{node} is empty, but no other node can run {unplaced}"
+        ))
+    } else if !not_running.is_empty() {
+        let not_running = not_running.join(", and ");
+        Some(format!("{node} is empty, but {not_running}"))
+    } else {
+        None
     }
 }
 
@@ -195,15 +211,18 @@ fn fetch_states(
     slots: &BTreeSet<Slot>,
 ) -> Result<BTreeMap<String, SlotState>, Failure> {
     let services: BTreeSet<&str> = slots.iter().map(|(service, _)| service.as_str()).collect();
-    // A service that was removed meanwhile has no tasks.
-    let left = tasks(client, &node.id, "", "")?;
-    let is_there = |service: &&str| {
-        let mut tasks = left.iter().filter_map(|view| view.task.as_ref());
-        tasks.any(|task| task.service_id == *service)
-    };
     let mut all = Vec::new();
-    for service in services.into_iter().filter(is_there) {
-        all.extend(tasks(client, "", service, "")?);
+    for service in services {
+        let request = ListTasksRequest {
+            service: service.to_owned(),
+            ..ListTasksRequest::default()
+        };
+        match client.list_tasks(request) {
+            Ok(reply) => all.extend(reply.tasks),
+            // The service was removed meanwhile.
+            Err(error) if error.is(Code::NotFound) => {}
+            Err(error) => return Err(error.into()),
+        }
     }
     Ok(slot_states(&node.id, slots, &all))
 }
@@ -226,30 +245,63 @@ fn slot_states(
                 && (*slot != 0 || task.node_id == node_id)
         };
         let of_slot: Vec<(&TaskView, &Task)> = known.filter(|(_, task)| is_of_slot(task)).collect();
-        let here = of_slot
-            .iter()
-            .find(|(_, task)| task.node_id == node_id && !task.status.state().is_final());
-        let unplaced = of_slot.iter().find(|(view, task)| {
-            let is_placed = task.status.state() >= TaskState::Assigned;
-            task.is_wanted() && !is_placed && view.waiting.as_ref().is_some_and(Reason::is_problem)
-        });
-        let Some((view, _)) = here.or(unplaced).or(of_slot.first()) else {
-            continue;
-        };
-        let state = match (here, unplaced) {
-            (Some((_, task)), Some((next, _))) if task.is_wanted() => {
-                SlotState::Stuck(reason(next))
-            }
-            (Some(_), _) => SlotState::Moving,
-            (None, Some((next, _))) => SlotState::Unplaced(reason(next)),
-            (None, None) => SlotState::Moved,
-        };
-        states.insert(view.name.clone(), state);
+        if let Some((view, _)) = of_slot.first() {
+            states.insert(view.name.clone(), slot_state(node_id, &of_slot));
+        }
     }
     states
 }
 
-/// Why a task has no node, and what to do if that is known.
+/// Decides what becomes of one slot, from all of its tasks.
+fn slot_state(node_id: &str, tasks: &[(&TaskView, &Task)]) -> SlotState {
+    let (here, elsewhere): (Vec<_>, Vec<_>) =
+        tasks.iter().partition(|(_, task)| task.node_id == node_id);
+    let remaining = here
+        .iter()
+        .find(|(_, task)| !task.status.state().is_final());
+
+    // Tasks that ran elsewhere before the slot came to this node say nothing about the drain.
+    let arrived_at = here.iter().map(|(_, task)| task.meta.created_at).max();
+    let successors: Vec<_> = elsewhere
+        .into_iter()
+        .filter(|(_, task)| task.is_wanted() || Some(task.meta.created_at) > arrived_at)
+        .collect();
+
+    let has_moved = successors.iter().any(|(_, task)| {
+        matches!(
+            task.status.state(),
+            TaskState::Running | TaskState::Complete
+        )
+    });
+    let failure = successors
+        .iter()
+        .find(|(_, task)| matches!(task.status.state(), TaskState::Failed | TaskState::Rejected))
+        .map(|(view, task)| format!("it failed on {}: {}", view.node_name, task.status.error));
+    let successor = successors.iter().find(|(_, task)| task.is_wanted());
+    let is_placed = successor.is_some_and(|(_, task)| task.status.state() >= TaskState::Assigned);
+    let obstacle = successor
+        .filter(|(view, _)| view.waiting.as_ref().is_some_and(Reason::is_problem))
+        .map(|(view, _)| reason(view));
+
+    if let Some((_, task)) = remaining {
+        let why = failure.or(obstacle.filter(|_| !is_placed));
+        return match why {
+            Some(why) if task.is_wanted() && !has_moved => SlotState::Stuck(why),
+            _ => SlotState::Moving,
+        };
+    }
+
+    match (failure, obstacle) {
+        _ if has_moved => SlotState::Moved,
+        (Some(why), _) => SlotState::NotRunning(why),
+        (None, Some(why)) if is_placed => SlotState::NotRunning(why),
+        (None, Some(why)) => SlotState::Unplaced(why),
+        (None, None) if successor.is_some() => SlotState::Moving,
+        (None, None) => SlotState::Moved,
+    }
+}
+
+/// Why a task waits, and what to do if that is known.
 fn reason(view: &TaskView) -> String {
     let waiting = view.waiting.clone().unwrap_or_default();
     match view.advice.as_str() {
@@ -311,6 +363,49 @@ mod tests {
             assert_eq!(found.get("db.1"), Some(&expected), "{tasks:#?}");
         }
         assert_eq!(slot_states("n", &slots, &[]), BTreeMap::new());
+    }
+
+    #[test]
+    fn a_task_has_moved_only_when_its_successor_runs() {
+        use TaskState::{Failed, Preparing, Ready, Running, Shutdown, Starting};
+        let created = |mut view: TaskView, second| {
+            view.task.as_mut().unwrap().meta.created_at =
+                model::Timestamp::default() + Duration::from_secs(second);
+            view
+        };
+        let failed = |second| {
+            let mut failed = created(view("m", Failed, Shutdown, ""), second);
+            failed.node_name = "m".to_owned();
+            failed.task.as_mut().unwrap().status.error = "exit 1".to_owned();
+            failed
+        };
+        let stays = || created(view("n", Running, Running, ""), 2);
+        let ended = || created(view("n", Shutdown, Shutdown, ""), 2);
+        let next = |state| view("m", state, Running, "");
+        let why = || "it failed on m: exit 1".to_owned();
+
+        let table = [
+            (vec![ended(), next(Preparing)], SlotState::Moving),
+            (vec![ended(), next(Starting)], SlotState::Moving),
+            (vec![ended(), failed(1), next(Starting)], SlotState::Moving),
+            (vec![ended(), failed(3), next(Running)], SlotState::Moved),
+            (vec![ended(), failed(3)], SlotState::NotRunning(why())),
+            (
+                vec![ended(), failed(3), next(Starting)],
+                SlotState::NotRunning(why()),
+            ),
+            (
+                vec![ended(), view("m", Preparing, Ready, "still pulling")],
+                SlotState::NotRunning("still pulling".to_owned()),
+            ),
+            (vec![stays(), failed(3)], SlotState::Stuck(why())),
+            (vec![stays(), failed(3), next(Running)], SlotState::Moving),
+        ];
+        let slots = BTreeSet::from([("s".to_owned(), 1)]);
+        for (tasks, expected) in table {
+            let found = slot_states("n", &slots, &tasks);
+            assert_eq!(found.get("db.1"), Some(&expected), "{tasks:#?}");
+        }
     }
 
     #[test]
