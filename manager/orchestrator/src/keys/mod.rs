@@ -20,6 +20,9 @@ use store::View;
 use crate::stack::{self, StackError};
 use ownership::{Owner, repository};
 
+/// A refusal also lists the missing allowances of a stack with up to so many objects.
+const MAX_EXAMINED: usize = 200;
+
 /// The kinds of allowances. `docs/guides/deploy-keys.md` explains them.
 const KINDS: [&str; 18] = [
     "backup", "bind", "bind-ro", "cap", "config", "device", "host", "image", "label", "network",
@@ -169,23 +172,47 @@ pub fn check_spec(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), 
         missing if missing.is_empty() => Ok(()),
         missing => Err(KeyError::Missing(missing)),
     });
+    checked.map_err(|error| addressed_to(key, error))
+}
 
-    // Nobody creates the key of a follower by hand.
-    match checked {
-        Err(KeyError::Missing(missing)) if key.is_of_follower() => {
-            Err(KeyError::FollowerLacks(lines(&missing)))
-        }
-        Err(KeyError::Quotas(exceeded, missing)) if key.is_of_follower() => Err(
-            KeyError::FollowerLacks(quota_lines(&exceeded) + &lines(&missing)),
-        ),
-        checked => checked,
+/// Refuses a very large stack that exceeds a quota of the key.
+///
+/// Unlike [`check_spec`], this doesn't need the stored names of the secrets. So it can come before
+/// the request is copied to fill them in.
+pub fn check_size(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), KeyError> {
+    if count_objects(spec) <= MAX_EXAMINED {
+        return Ok(());
     }
+
+    let mut exceeded = quotas::exceeded(view, key, spec);
+    // Without its stored name, an unchanged secret would count twice.
+    exceeded.remove(&Resource::Files);
+    if exceeded.is_empty() {
+        return Ok(());
+    }
+    let error = KeyError::Quotas(exceeded, BTreeMap::new());
+    Err(addressed_to(key, error))
+}
+
+/// Changes the advice for a follower, whose key nobody creates by hand.
+fn addressed_to(key: &DeployKey, error: KeyError) -> KeyError {
+    match error {
+        KeyError::Missing(missing) if key.is_of_follower() => {
+            KeyError::FollowerLacks(lines(&missing))
+        }
+        KeyError::Quotas(exceeded, missing) if key.is_of_follower() => {
+            KeyError::FollowerLacks(quota_lines(&exceeded) + &lines(&missing))
+        }
+        error => error,
+    }
+}
+
+fn count_objects(spec: &StackSpec) -> usize {
+    spec.services.len() + spec.networks.len() + spec.secrets.len() + spec.configs.len()
 }
 
 /// This comes before all other checks, because it bounds their work.
 fn check_quotas(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), KeyError> {
-    /// A refusal also lists the missing allowances of a stack with up to so many objects.
-    const MAX_EXAMINED: usize = 200;
     for service in &spec.services {
         quotas::check_service(key, service)?;
     }
@@ -193,9 +220,7 @@ fn check_quotas(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), Ke
     if exceeded.is_empty() {
         return Ok(());
     }
-    let objects =
-        spec.services.len() + spec.networks.len() + spec.secrets.len() + spec.configs.len();
-    let missing = (objects <= MAX_EXAMINED).then(|| missing(view, key, spec));
+    let missing = (count_objects(spec) <= MAX_EXAMINED).then(|| missing(view, key, spec));
     Err(KeyError::Quotas(exceeded, missing.unwrap_or_default()))
 }
 

@@ -354,6 +354,24 @@ mod tests {
     }
 
     #[test]
+    fn a_very_large_stack_is_refused_before_its_secrets_are_named() {
+        let view = cluster(1);
+        let mut key = DeployKey::default();
+        let spec = StackSpec {
+            name: "shop".into(),
+            services: vec![service("web", 0); 300],
+            secrets: vec![SecretSpec::default(); 2049],
+            ..StackSpec::default()
+        };
+
+        let error = super::super::check_size(&view, &key, &spec).unwrap_err();
+        assert!(error.to_string().contains("services=300"), "{error}");
+
+        key.quotas.insert("services".to_owned(), 300);
+        assert_eq!(super::super::check_size(&view, &key, &spec), Ok(()));
+    }
+
+    #[test]
     fn a_stack_above_its_quota_can_be_deployed_but_does_not_grow() {
         let view = cluster(300);
         let replace = |replicas| {

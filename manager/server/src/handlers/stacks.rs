@@ -46,6 +46,10 @@ pub(crate) async fn deploy(
     let adoption = request.adoption.map(adoption);
     let checked = |view: &View| -> Result<(StackSpec, Contents), Status> {
         let key = key_id.map(|id| keys::valid(view, id)).transpose()?;
+        if let Some(key) = key {
+            orchestrator::keys::check_size(view, key, &spec).map_err(keys::status)?;
+        }
+
         let is_reader = key.is_some_and(|key| key.read_only);
         let contents = if is_reader {
             Contents::Ignored
