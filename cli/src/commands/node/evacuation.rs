@@ -145,7 +145,7 @@ pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait:
                 SlotState::Unplaced(why) => {
                     format!("{task} has stopped and no other node can run it: {why}")
                 }
-                // A successor often waits for a moment, for example for a dependency that moves too.
+                // A successor often waits for a moment, as for a dependency that moves too.
                 SlotState::Moved | SlotState::Moving | SlotState::NotRunning(_) => continue,
             };
             if warned.insert(task.clone(), line.clone()).as_ref() != Some(&line) {
