@@ -185,7 +185,7 @@ impl Runner<'_> {
         timeout: Option<i64>,
     ) -> Result<()> {
         let mut turn = None;
-        if !container.listeners().ports.is_empty() {
+        if !container.listening_ports().is_empty() {
             let last = turn.insert(turns.0.lock().unwrap_or_else(PoisonError::into_inner));
             if let Some(previous) = &**last {
                 self.wait_until_serving(previous, container)?;
@@ -202,7 +202,7 @@ impl Runner<'_> {
         self.wait("Container", next.name(), None, |waited| {
             let now = self.engine.containers().get(restarted.id())?;
             let verdict = match readiness::of_condition(DependencyCondition::Healthy, &now.state) {
-                Verdict::Ready if !now.listeners().ports.is_empty() => Verdict::Ready,
+                Verdict::Ready if !now.listening_ports().is_empty() => Verdict::Ready,
                 Verdict::Ready if waited < LISTEN_TIMEOUT => {
                     Verdict::Waiting("doesn't listen yet".to_owned())
                 }
@@ -331,7 +331,7 @@ impl Runner<'_> {
     ) -> Result<DrainStep> {
         let mut drain = container.drain_without_successor(timeout);
         if occasion != StopReason::Stop
-            && !container.listeners().ports.is_empty()
+            && !container.listening_ports().is_empty()
             && self.has_successor(container)?
         {
             drain = Drain {

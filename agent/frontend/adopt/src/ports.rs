@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use engine::Listeners;
 use network::conntrack::{self, FlowFilter};
 
 use crate::docker::Container;
@@ -18,7 +17,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Returns the TCP ports on which a container of Docker listens, if it has its own network stack.
 pub(crate) fn listening(container: &Container) -> BTreeSet<u16> {
     match container.pid() {
-        Some(pid) if !container.network_namespace().is_shared() => Listeners::of_process(pid).ports,
+        Some(pid) if !container.network_namespace().is_shared() => network::listening_ports(pid),
         _ => BTreeSet::new(),
     }
 }
@@ -28,9 +27,9 @@ pub(crate) fn missing(container: &engine::Container, expected: &BTreeSet<u16>) -
     let found = container
         .state
         .pid
-        .map(Listeners::of_process)
+        .map(network::listening_ports)
         .unwrap_or_default();
-    let port = expected.difference(&found.ports).next()?;
+    let port = expected.difference(&found).next()?;
     Some(format!(
         "{} does not listen on port {port}",
         container.name()
@@ -43,10 +42,7 @@ pub(crate) fn drain(pids: &[i32]) {
     while began.elapsed() < DRAIN_TIMEOUT {
         // This also lets connections arrive that were begun just before the switch.
         sleep(Duration::from_millis(100));
-        if pids
-            .iter()
-            .all(|pid| Listeners::of_process(*pid).connections == 0)
-        {
+        if pids.iter().all(|pid| network::count_connections(*pid) == 0) {
             break;
         }
     }

@@ -217,9 +217,7 @@ pub use images::{
 };
 pub use isolation::apparmor::apparmor_problem;
 pub use network::resolver::TTL as NAME_TTL_SECONDS;
-pub use network::{
-    Driver, Endpoint, Listeners, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol,
-};
+pub use network::{Driver, Endpoint, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol};
 pub use networking::services::DNSRR_LABEL;
 pub use networking::{Networks, predefined};
 pub use prune::{PruneReport, PruneSpec};

@@ -1,12 +1,14 @@
 //! Who holds a port that could not be bound.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::path::Path;
 
 use crate::error::Holder;
 use crate::model::{Endpoint, PortMapping};
 use crate::protocol::Protocol;
+use crate::sock_diag::TIME_WAIT;
+use crate::sockets;
 
 /// The user of a port that is taken.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,20 +30,15 @@ pub(crate) fn find(mapping: &PortMapping, endpoints: &[Endpoint]) -> PortUse {
         return PortUse::By(Holder::Endpoint(endpoint.id.clone()));
     }
     let mut lingering = false;
-    for table in tables(mapping.protocol) {
-        for socket in fs::read_to_string(table)
-            .unwrap_or_default()
-            .lines()
-            .filter_map(read_socket)
-        {
-            if socket.port != mapping.host_port || !socket.may_collide(mapping.host_ip) {
-                continue;
-            }
-            if socket.state == TIME_WAIT {
-                lingering = true;
-            } else if let Some(holder) = process_of(socket.inode) {
-                return PortUse::By(holder);
-            }
+    for socket in sockets::of_this_thread(mapping.protocol) {
+        let local = socket.local;
+        if local.port() != mapping.host_port || !may_collide(local.ip(), mapping.host_ip) {
+            continue;
+        }
+        if socket.state == TIME_WAIT {
+            lingering = true;
+        } else if let Some(holder) = process_of(socket.inode) {
+            return PortUse::By(holder);
         }
     }
     if lingering {
@@ -54,15 +51,9 @@ pub(crate) fn find(mapping: &PortMapping, endpoints: &[Endpoint]) -> PortUse {
 /// Whether any process, including this one, listens on the port. The local port of a connection
 /// doesn't count.
 pub(crate) fn is_listened_on(protocol: Protocol, port: u16) -> bool {
-    let waits = match protocol {
-        Protocol::Tcp => LISTEN,
-        Protocol::Udp => UNCONNECTED,
-    };
-    tables(protocol).into_iter().any(|table| {
-        let table = fs::read_to_string(table).unwrap_or_default();
-        let mut sockets = table.lines().filter_map(read_socket);
-        sockets.any(|socket| socket.port == port && socket.state == waits)
-    })
+    sockets::of_this_thread(protocol)
+        .iter()
+        .any(|socket| socket.local.port() == port && socket.listens(protocol))
 }
 
 /// Whether two mappings claim the same port.
@@ -76,53 +67,16 @@ pub(crate) fn collide(a: &PortMapping, b: &PortMapping) -> bool {
     hosts && a.protocol == b.protocol && a.host_port == b.host_port
 }
 
-fn tables(protocol: Protocol) -> [&'static str; 2] {
-    match protocol {
-        Protocol::Tcp => ["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"],
-        Protocol::Udp => ["/proc/thread-self/net/udp", "/proc/thread-self/net/udp6"],
-    }
-}
-
-const TIME_WAIT: u8 = 6;
-pub(crate) const LISTEN: u8 = 10;
-const UNCONNECTED: u8 = 7;
-
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Socket {
-    /// `None` for an IPv6 socket.
-    pub(crate) address: Option<Ipv4Addr>,
-    pub(crate) port: u16,
-    pub(crate) state: u8,
-    inode: u64,
-}
-
-impl Socket {
-    fn may_collide(&self, wanted: Option<IpAddr>) -> bool {
-        match (self.address, wanted) {
-            (Some(has), Some(IpAddr::V4(wants))) => {
-                has == wants || has.is_unspecified() || wants.is_unspecified()
-            }
-            (Some(_), Some(IpAddr::V6(_))) => false,
-            _ => true,
+/// Whether a socket that is bound to one address can keep another from being bound. An IPv6 socket
+/// may also take IPv4.
+fn may_collide(bound: IpAddr, wanted: Option<IpAddr>) -> bool {
+    match (bound, wanted) {
+        (IpAddr::V4(has), Some(IpAddr::V4(wants))) => {
+            has == wants || has.is_unspecified() || wants.is_unspecified()
         }
+        (IpAddr::V4(_), Some(IpAddr::V6(_))) => false,
+        _ => true,
     }
-}
-
-/// A line of `/proc/net/tcp` and its like (`proc_pid_net(5)`): `sl local remote state ... inode`.
-pub(crate) fn read_socket(line: &str) -> Option<Socket> {
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    let (address, port) = fields.get(1)?.split_once(':')?;
-    let address = (address.len() == 8)
-        .then(|| u32::from_str_radix(address, 16))
-        .transpose()
-        .ok()?;
-    Some(Socket {
-        // The kernel prints the four bytes as one number in host byte order.
-        address: address.map(|number| Ipv4Addr::from(number.to_ne_bytes())),
-        port: u16::from_str_radix(port, 16).ok()?,
-        state: u8::from_str_radix(fields.get(3)?, 16).ok()?,
-        inode: fields.get(9)?.parse().ok()?,
-    })
 }
 
 fn process_of(inode: u64) -> Option<Holder> {
@@ -159,37 +113,6 @@ fn holds(process: &Path, socket: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn socket_lines() {
-        let check = |line: &str, expected: Option<Socket>| {
-            assert_eq!(read_socket(line), expected, "{line}")
-        };
-        check(
-            "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode",
-            None,
-        );
-        check(
-            "   0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1 0",
-            Some(Socket {
-                address: Some(Ipv4Addr::LOCALHOST),
-                port: 8080,
-                state: 10,
-                inode: 4711,
-            }),
-        );
-        check(
-            "   0: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A 0:0 00:0 0 0 0 7 1",
-            Some(Socket {
-                address: None,
-                port: 80,
-                state: 10,
-                inode: 7,
-            }),
-        );
-        check("", None);
-        check("nonsense", None);
-    }
 
     #[test]
     fn collisions() {

@@ -1,9 +1,7 @@
 //! One endpoint takes over the names and published ports of another, while both are connected.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::collections::BTreeMap;
 
-use crate::conflict::{self, Socket};
 use crate::connect::forget_misdirected;
 use crate::error::Result;
 use crate::model::{Endpoint, PortMapping};
@@ -89,67 +87,5 @@ impl Networks {
             self.rewrite()?;
         }
         Ok(())
-    }
-}
-
-/// The TCP sockets of a network namespace that can be reached from outside it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Listeners {
-    /// The ports that are listened on.
-    pub ports: BTreeSet<u16>,
-    /// The number of connections to these ports that can still carry a request or an answer.
-    pub connections: usize,
-}
-
-impl Listeners {
-    /// Reads the listeners in the network namespace of a process; none if it has ended.
-    pub fn of_process(pid: i32) -> Listeners {
-        let read = |name| fs::read_to_string(format!("/proc/{pid}/net/{name}")).unwrap_or_default();
-        Listeners::parse(&(read("tcp") + &read("tcp6")))
-    }
-
-    fn parse(tables: &str) -> Listeners {
-        // ESTABLISHED, SYN_RECV and CLOSE_WAIT of linux/tcp_states.h.
-        const OPEN: [u8; 3] = [1, 3, 8];
-        let sockets: Vec<Socket> = tables
-            .lines()
-            .filter_map(conflict::read_socket)
-            .filter(|socket| !socket.address.is_some_and(|address| address.is_loopback()))
-            .collect();
-        let listening = sockets.iter().filter(|one| one.state == conflict::LISTEN);
-        let ports: BTreeSet<u16> = listening.map(|socket| socket.port).collect();
-        let is_open = |one: &&Socket| OPEN.contains(&one.state) && ports.contains(&one.port);
-        Listeners {
-            connections: sockets.iter().filter(is_open).count(),
-            ports,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::Ipv4Addr;
-
-    use super::*;
-
-    #[test]
-    fn only_connections_from_outside_to_listeners_count() {
-        let line = |address: [u8; 4], port: u16, state: u8| {
-            let address = u32::from_ne_bytes(Ipv4Addr::from(address).octets());
-            format!("0: {address:08X}:{port:04X} 00000000:0000 {state:02X} 0:0 0:0 0 0 0 7\n")
-        };
-        let own = [10, 0, 0, 2];
-        let table = [
-            line([0, 0, 0, 0], 80, conflict::LISTEN),
-            line([127, 0, 0, 1], 9000, conflict::LISTEN),
-            line(own, 80, 1),
-            line(own, 80, 8),
-            // Closed, from inside, and outgoing.
-            line(own, 80, 6),
-            line([127, 0, 0, 1], 80, 1),
-            line(own, 40000, 1),
-        ];
-        let found = Listeners::parse(&table.concat());
-        assert_eq!((found.ports, found.connections), ([80].into(), 2));
     }
 }

@@ -55,6 +55,7 @@ mod reuse;
 mod rootless;
 mod services;
 mod sock_diag;
+mod sockets;
 mod state;
 mod switch;
 pub mod sysctl;
@@ -66,7 +67,7 @@ mod lab;
 
 pub use error::{Error, ErrorKind, Holder, Result};
 pub use firewall::FirewallProblems;
-pub use handover::{Handover, Listeners};
+pub use handover::Handover;
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{
@@ -82,6 +83,7 @@ pub use ports::{allow_sharing, check_ephemeral_ports, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use services::{Replica, Role, ServiceUpdate};
-pub use sock_diag::{accepted_connections, tcp_listeners};
+pub use sock_diag::accepted_connections;
+pub use sockets::{count_connections, listeners, listening_ports};
 pub use spec::subnet::Subnet;
 pub use switch::{CableEnds, Switch, SwitchPort};

@@ -14,10 +14,12 @@ use crate::netlink::{receive, split_message};
 use crate::netns::Netns;
 
 // linux/tcp_states.h
-const ESTABLISHED: u8 = 1;
-const SYN_RECV: u8 = 3;
-const CLOSE_WAIT: u8 = 8;
-const LISTEN: u8 = 10;
+pub(crate) const ESTABLISHED: u8 = 1;
+pub(crate) const SYN_RECV: u8 = 3;
+pub(crate) const TIME_WAIT: u8 = 6;
+pub(crate) const CLOSE: u8 = 7;
+pub(crate) const CLOSE_WAIT: u8 = 8;
+pub(crate) const LISTEN: u8 = 10;
 
 // linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h
 const HEADER_SIZE: usize = 16;
@@ -62,7 +64,7 @@ pub fn accepted_connections(pid: i32) -> io::Result<Vec<(IpAddr, Connection)>> {
 ///
 /// # Errors
 /// The process has ended, the caller may not enter its namespace, or the kernel lacks `tcp_diag`.
-pub fn tcp_listeners(pid: i32) -> io::Result<Vec<SocketAddr>> {
+pub(crate) fn tcp_listeners(pid: i32) -> io::Result<Vec<SocketAddr>> {
     let sockets = tcp_sockets(pid, &[LISTEN])?;
     Ok(sockets.into_iter().map(|socket| socket.local).collect())
 }
@@ -169,29 +171,4 @@ fn tcp_info(mut attributes: &[u8]) -> Option<&[u8]> {
 
 fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
     bytes.get(offset..)?.first_chunk().copied()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::{TcpListener, TcpStream};
-
-    use nix::unistd::gettid;
-
-    use super::*;
-    use crate::lab::in_own_netns;
-
-    #[test]
-    fn only_the_listeners_of_the_namespace_are_returned() {
-        let _outside = TcpListener::bind("127.0.0.1:0").unwrap();
-
-        in_own_netns(|| {
-            let addresses = ["127.0.0.9:80", "0.0.0.0:443", "[::]:5432"];
-            let _listeners = addresses.map(|address| TcpListener::bind(address).unwrap());
-            let _client = TcpStream::connect(addresses[0]).unwrap();
-
-            let mut found = tcp_listeners(gettid().as_raw()).unwrap();
-            found.sort_by_key(SocketAddr::port);
-            assert_eq!(found, addresses.map(|address| address.parse().unwrap()));
-        });
-    }
 }

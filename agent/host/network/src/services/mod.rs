@@ -22,9 +22,9 @@ use std::net::Ipv4Addr;
 use jiff::Timestamp;
 
 use crate::error::{Error, Result};
-use crate::handover::Listeners;
 use crate::model::Endpoint;
 use crate::networks::{DEFAULT_NETWORK, Networks};
+use crate::sockets::listening_ports;
 use clients::Client;
 pub use service::{Replica, Role};
 use service::{Service, Stage};
@@ -94,8 +94,9 @@ impl Networks {
         let stored = self.state.services()?;
         let mut next = stored.clone();
         let ports_of = |endpoint: &Endpoint| {
-            let listeners = pid_of(&endpoint.id).map(Listeners::of_process);
-            listeners.unwrap_or_default().ports
+            pid_of(&endpoint.id)
+                .map(listening_ports)
+                .unwrap_or_default()
         };
         service::update(
             &mut next.services,

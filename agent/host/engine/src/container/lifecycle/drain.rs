@@ -121,7 +121,7 @@ impl Container {
             return Traffic::default();
         };
         let Ok(accepted) = network::accepted_connections(pid) else {
-            return Traffic::opaque(self.listeners().connections);
+            return Traffic::opaque(network::count_connections(pid));
         };
         let connections: Vec<Connection> = accepted
             .into_iter()
@@ -139,6 +139,6 @@ impl Container {
         !self.endpoints.is_empty()
             && spec.ports.is_empty()
             && spec.http.is_none()
-            && self.listeners().ports.is_empty()
+            && self.listening_ports().is_empty()
     }
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use network::{Handover, Listeners, PortMapping};
+use network::{Handover, PortMapping};
 use sys::files::Durable;
 
 use crate::base::Base;
@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::events::{self, Event};
 use crate::networking::plan::{NetworkPlan, plan};
 use crate::networking::{attachment, services};
-use crate::record::{Container, Record, running, short};
+use crate::record::{Record, running, short};
 use crate::sites::Sites;
 use crate::state::json;
 
@@ -36,19 +36,6 @@ impl Containers<'_> {
             )?;
         }
         complete(self.base, record, &predecessor)
-    }
-}
-
-impl Container {
-    /// The TCP ports that it listens on, and its open connections to them. Empty unless it runs
-    /// with a network of its own.
-    pub fn listeners(&self) -> Listeners {
-        match self.state.pid {
-            Some(pid) if self.is_alive() && !self.endpoints.is_empty() => {
-                Listeners::of_process(pid)
-            }
-            _ => Listeners::default(),
-        }
     }
 }
 
