@@ -102,7 +102,7 @@ fn remove_if_free(path: &Path) -> Result<()> {
 impl Networks {
     /// The file that a process must lock to keep this namespace after its owner ends. Lock it
     /// before the endpoints are [released](Self::release). Once the lock is free,
-    /// [`tidy`](Self::tidy) removes what is left of them.
+    /// [`tidy_after_unlock`](Self::tidy_after_unlock) removes what is left of them.
     pub fn linger_file(&self, netns: impl AsFd) -> Result<PathBuf> {
         make_dir(&self.state.linger_dir())?;
         Ok(self.state.linger_file(number_of(netns)?))
@@ -118,6 +118,16 @@ impl Networks {
             Some(network) => self.state.begin_to_linger(endpoint, network).map(|()| true),
             None => Ok(false),
         }
+    }
+
+    /// Removes what is left of a namespace whose [file](Self::linger_file) the caller has just
+    /// unlocked, and the bridges and rules that only it has needed.
+    pub fn tidy_after_unlock(&self) -> Result<()> {
+        // A release that has still found the file locked may not have written its record yet.
+        drop(self.state.lock()?);
+
+        self.tidy()?;
+        self.sweep()
     }
 
     /// Removes lingering endpoints whose namespaces are no longer kept. Costs one directory read if

@@ -19,12 +19,7 @@ impl<'a> Networks<'a> {
     /// Removes the rest of the network of an exited container. The monitor runs it when the last
     /// connection has closed. Idempotent.
     pub fn tidy(&self) -> Result<()> {
-        let tidied = self
-            .base
-            .networks
-            .tidy()
-            // Remove what was only kept for the last endpoint.
-            .and_then(|()| self.base.networks.sweep());
+        let tidied = self.base.networks.tidy_after_unlock();
         // This process was a fork of the monitor, and is in the cgroup of the monitors.
         runtime::detach::end(&self.base.config.cgroup_parent);
         Ok(tidied?)

@@ -44,6 +44,31 @@ fn a_netns_that_dies_takes_its_link_along() {
     host.assert_clean();
 }
 
+#[test]
+fn a_namespace_that_is_given_up_during_its_release_leaves_nothing() {
+    let Some(host) = Host::new() else {
+        return;
+    };
+    let (netns, attachment) = host.connect("one", "bridge", &[]);
+    let endpoint = &attachment.endpoint;
+
+    std::thread::scope(|threads| {
+        host.on(|networks| {
+            let _releasing = networks.state.lock().unwrap();
+            threads.spawn(|| host.on(|networks| networks.tidy_after_unlock()).unwrap());
+            // If it didn't wait for the release, it would be done by then.
+            std::thread::sleep(Duration::from_millis(200));
+
+            let file = std::fs::File::create(networks.linger_file(&netns).unwrap()).unwrap();
+            file.lock().unwrap();
+            assert!(networks.lingers(endpoint).unwrap());
+            networks.state.forget(endpoint).unwrap();
+        });
+    });
+
+    host.assert_clean();
+}
+
 const CHURN_ROOTS: &str = "MINI_TEST_CHURN_ROOTS";
 
 #[test]
