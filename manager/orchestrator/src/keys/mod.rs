@@ -194,7 +194,7 @@ pub fn check_size(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), 
     Err(addressed_to(key, error))
 }
 
-/// Changes the advice for a follower, whose key nobody creates by hand.
+/// Rewrites the advice for a follower. Its key is created automatically, not by a person.
 fn addressed_to(key: &DeployKey, error: KeyError) -> KeyError {
     match error {
         KeyError::Missing(missing) if key.is_of_follower() => {
