@@ -8,6 +8,7 @@ const server = require('http').createServer((request, response) => {
   response.statusCode = request.method === 'PUT' ? 501 : fails ? 500 : 200;
   const [path] = request.url.split('?');
   if (path.endsWith('.js') && path !== `/${process.env.VERSION}.js`) response.statusCode = 404;
+  if (path.endsWith('.js')) response.setHeader('content-type', 'text/javascript');
   response.end(`version ${process.env.VERSION}\n`);
 });
 

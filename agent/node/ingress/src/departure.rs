@@ -66,6 +66,11 @@ impl Departure {
         self.is_withdrawn.load(Relaxed)
     }
 
+    /// Whether it is the old task that `keep-old` keeps.
+    pub(crate) fn is_reserve(&self) -> bool {
+        self.is_reserve.load(Relaxed)
+    }
+
     /// Whether it was the last task that served, so that its successor may be waiting for its end.
     pub(crate) fn delays_successor(&self) -> bool {
         self.withdrawal.borrow().is_some_and(|withdrawal| {
@@ -84,7 +89,7 @@ impl Departure {
             return true;
         };
         let page = self.last_page.load(Relaxed).min(withdrawal.at);
-        self.is_reserve.load(Relaxed)
+        self.is_reserve()
             || (page > 0 && since(page) < stop::page_time(withdrawal.successor_serves))
     }
 

@@ -2,17 +2,20 @@
 //! bundlers and a browser; these are the edges of the rule.
 
 use ingress::Backend;
+use model::EndpointRole;
 use testkit::wait;
 
 use crate::ingress::rig::{listener, route_to};
 use crate::ingress::servers::Servers;
 
 /// Has the paths and the action that contain the name of its version. Below `/app/`, it answers
-/// unknown paths with its page.
+/// unknown paths with its page. The query is the media type.
 const SERVER: &str = "
 const version = process.argv[2];
 require('http').createServer((request, response) => {
   const action = request.headers['next-action'];
+  const type = request.url.split('?')[1];
+  if (type) response.setHeader('content-type', type);
   if (action === version) request.pipe(response);
   else if (action) response.writeHead(409, {'x-nextjs-action-not-found': '1'}).end(version);
   else if (request.url.includes(`breaks-${version}`)) response.writeHead(500).end(version);
@@ -63,8 +66,8 @@ async fn a_file_that_one_version_lacks_is_asked_of_the_others() {
     for (request, expected) in [
         ("/first.css", "first 200"),
         ("/app/old.js", "old 200"),
-        ("/old -H sec-fetch-dest:script", "old 200"),
-        ("/ -H next-action:old -d form", "form 200"),
+        ("/old?text/javascript -H sec-fetch-dest:script", "old 200"),
+        ("/?text/x-component -H next-action:old -d form", "form 200"),
         // The first answer stands.
         ("/none.js", "new 404 no-store"),
         ("/app/none.js", "new 200 no-store"),
@@ -85,6 +88,43 @@ async fn a_file_that_one_version_lacks_is_asked_of_the_others() {
     check(&servers, "/old.js", "old 200").await;
     serve(&mut servers, "retries=0", &[&old, &new]).await;
     check(&servers, "/old.js", "new 404 no-store").await;
+}
+
+#[tokio::test]
+async fn a_visitor_gets_nothing_but_files_and_actions_from_a_reserve() {
+    let Some(mut servers) = Servers::new().await else {
+        return;
+    };
+    let mut old = start(&mut servers, "old").await;
+    let mut new = start(&mut servers, "new").await;
+    old.ready = false;
+    old.role = EndpointRole::Reserve;
+    serve(&mut servers, "", &[&old, &new]).await;
+    check(
+        &servers,
+        "/old?image/png -H sec-fetch-dest:image",
+        "old 200",
+    )
+    .await;
+    for request in [
+        "/old.csv?text/csv -H sec-fetch-dest:image",
+        "/old.csv -H sec-fetch-dest:image",
+        "/old/a.js?application/json",
+    ] {
+        check(&servers, request, "new 404 no-store").await;
+    }
+    let post = "/?text/csv -H next-action:old -d form";
+    check(&servers, post, "new 409 no-store").await;
+
+    // While no task is ready, the new one is still asked first.
+    new.ready = false;
+    serve(&mut servers, "", &[&old, &new]).await;
+    let post = "/?text/x-component -H next-action:new -d form";
+    check(&servers, post, "form 200").await;
+    let stats = servers.ingress.client.stats().await.expect("statistics");
+    let tasks = &stats.services[0].backends;
+    let reserve = tasks.iter().find(|task| task.id == "old").expect("a task");
+    assert_eq!(reserve.requests, 5);
 }
 
 #[tokio::test]

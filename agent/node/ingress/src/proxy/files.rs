@@ -2,7 +2,8 @@
 //!
 //! Bundlers name scripts and styles after their content, so one version lacks those of another.
 //! Such an answer is a *miss*, and one task of each other version is asked then. Documents and API
-//! calls are never asked again: what a release has removed stays removed.
+//! calls are never asked again: what a release has removed stays removed. Any client can claim to
+//! ask for a file, so the answer of another version is only passed on if it has the type of one.
 //!
 //! The versions may also be those of an application behind the site's own proxy. The ingress can't
 //! choose among them, but each new connection of that proxy may reach another one.
@@ -10,11 +11,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{ACCEPT, CONTENT_TYPE, UPGRADE};
+use http::header::{
+    ACCEPT, CONTENT_DISPOSITION, CONTENT_TYPE, IF_MODIFIED_SINCE, IF_NONE_MATCH, UPGRADE,
+};
 use http::request::Parts;
-use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use tokio::time::timeout;
 
+use super::begins_with;
 use super::exchange::{BackendResponse, Failure, copy, deliver, exchange};
 use super::record::Record;
 use crate::backend::{Backend, Target};
@@ -36,6 +40,19 @@ const DESTINATIONS: [&str; 8] = [
 const EXTENSIONS: [&str; 16] = [
     "js", "mjs", "css", "wasm", "woff", "woff2", "ttf", "otf", "png", "jpg", "jpeg", "gif", "svg",
     "webp", "avif", "ico",
+];
+/// The beginnings of their media types.
+const FILE_TYPES: [&str; 10] = [
+    "text/javascript",
+    "application/javascript",
+    "application/x-javascript",
+    "text/css",
+    "application/wasm",
+    "font/",
+    "application/font-",
+    "application/x-font-",
+    "application/vnd.ms-opentype",
+    "image/",
 ];
 /// How long another version has to answer for a file. It may be a release that hangs.
 const FILE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,12 +103,33 @@ impl PageResource {
         }
     }
 
-    /// Whether the task has sent the file, or has run the action with any result.
-    fn is_met_by<B>(self, response: &Response<B>) -> bool {
-        let status = response.status();
-        let is_good = status.is_success() || status == StatusCode::NOT_MODIFIED;
-        (is_good || self == PageResource::Action) && !self.is_missed_by(response)
+    /// Whether the task has sent a file, or may have run the action with any result.
+    fn is_met_by<B>(self, path: &str, response: &Response<B>) -> bool {
+        let is_success = response.status().is_success();
+        let headers = response.headers();
+        match self {
+            PageResource::File => is_success && is_file(path, headers),
+            PageResource::Action => {
+                let is_result = begins_with(headers.get(CONTENT_TYPE), "text/x-component")
+                    || headers.contains_key("x-action-redirect");
+                (is_result || !is_success) && !self.is_missed_by(response)
+            }
+        }
     }
+}
+
+/// Whether a response with these headers is a file of a page.
+fn is_file(path: &str, headers: &HeaderMap) -> bool {
+    let media_type = headers.get(CONTENT_TYPE);
+    // Small and old servers know no type for newer extensions, such as `.woff2`.
+    if media_type.is_none() || begins_with(media_type, "application/octet-stream") {
+        return has_file_extension(path)
+            && !path.contains(';')
+            && !begins_with(headers.get(CONTENT_DISPOSITION), "attachment");
+    }
+    FILE_TYPES
+        .iter()
+        .any(|known| begins_with(media_type, known))
 }
 
 fn has_file_extension(path: &str) -> bool {
@@ -103,9 +141,7 @@ fn has_file_extension(path: &str) -> bool {
 }
 
 fn is_html(media_type: Option<&HeaderValue>) -> bool {
-    const HTML: &[u8] = b"text/html";
-    let beginning = media_type.and_then(|value| value.as_bytes().get(..HTML.len()));
-    beginning.is_some_and(|beginning| beginning.eq_ignore_ascii_case(HTML))
+    begins_with(media_type, "text/html")
 }
 
 /// Whether a request could go to another version than its page came from: there are several, or
@@ -138,12 +174,19 @@ pub(super) async fn fetch(
     record: &mut Record,
 ) -> Result<BackendResponse, Failure> {
     // `retries: 0` says that no request of this site may be sent twice.
-    let Some(spare) = copy(&request).filter(|_| target.retries > 0) else {
+    let Some(mut spare) = copy(&request).filter(|_| target.retries > 0) else {
         return exchange(target, next_target, request, record).await;
     };
 
-    // The task that is leaving has sent the page, and will be gone when its successor misses.
+    // The status 304 comes without a type.
+    spare.headers_mut().remove(IF_NONE_MATCH);
+    spare.headers_mut().remove(IF_MODIFIED_SINCE);
+
+    // The task that is leaving has sent the page, and will be gone when its successor misses. Any
+    // POST can claim to be an action, so a reserve gets one only after a miss.
+    let is_reserve = |backend: &Arc<Backend>| backend.departure.is_reserve();
     if none_is_ready(&target.backends)
+        && (need == PageResource::File || !target.backends.iter().any(is_reserve))
         && let Some(answer) = ask_other_versions(need, target, &spare, record).await?
     {
         return Ok(answer);
@@ -187,6 +230,7 @@ async fn ask_other_versions(
     let mut backends = target.backends.clone();
     backends.sort_by_cached_key(|backend| backend.rank_for_files());
     let first_claim = record.claim.take();
+    let path = request.uri().path();
 
     for backend in &backends {
         if asked.contains(&backend.version) || !backend.serves_files() {
@@ -201,11 +245,13 @@ async fn ask_other_versions(
             deliver(backend, target, request, record, false, None),
         );
         let outcome = match delivery.await.unwrap_or(Err((Failure::Late, None))) {
-            Ok((response, sender)) if need.is_met_by(&response) => Ok(Some(BackendResponse {
-                response,
-                sender,
-                upload: None,
-            })),
+            Ok((response, sender)) if need.is_met_by(path, &response) => {
+                Ok(Some(BackendResponse {
+                    response,
+                    sender,
+                    upload: None,
+                }))
+            }
             Err((Failure::Unreachable, _)) => continue,
             Err((failure, _)) if need == PageResource::Action => Err(failure),
             Err((Failure::Broken, _)) => continue,
@@ -239,7 +285,7 @@ async fn ask_proxy_again(
             let delivery = deliver(&backend, target, copy(request)?, record, false, None);
             let (response, sender) = delivery.await.ok()?;
             if !PageResource::File.is_missed_by(&response) {
-                let is_found = PageResource::File.is_met_by(&response);
+                let is_found = PageResource::File.is_met_by(request.uri().path(), &response);
                 return is_found.then_some(BackendResponse {
                     response,
                     sender,
@@ -272,7 +318,7 @@ pub(super) fn note<B>(
         let is_lost =
             need == PageResource::Action || patterns.file_missed(path, version, clock::now());
         record.breaks_page = is_lost && target.counters.evidence.was_updated_lately();
-    } else if need == PageResource::File && response.status() == StatusCode::OK {
+    } else if need == PageResource::File && need.is_met_by(path, response) {
         patterns.file_served(path, version);
     }
 }
@@ -303,6 +349,37 @@ mod tests {
                 .header(name, value);
             let (parts, ()) = request.body(()).unwrap().into_parts();
             assert_eq!(PageResource::of(&parts, true), expected, "{parts:?}");
+        }
+    }
+
+    #[test]
+    fn the_answer_of_another_version_is_judged_by_its_type() {
+        use PageResource::{Action, File};
+        let download = "content-disposition=attachment";
+        for (need, path, status, header, expected) in [
+            (File, "/chunk", 200, "content-type=text/javascript", true),
+            (File, "/resize", 206, "content-type=Image/PNG", true),
+            (File, "/a.woff2", 200, "server=small", true),
+            (File, "/export.csv", 200, "content-type=text/csv", false),
+            (
+                File,
+                "/api/a.js",
+                200,
+                "content-type=application/json",
+                false,
+            ),
+            (File, "/export.csv", 200, "server=small", false),
+            (File, "/export.csv;.js", 200, "server=small", false),
+            (File, "/export/a.js", 200, download, false),
+            (File, "/a.js", 304, "server=small", false),
+            (Action, "/", 200, "content-type=text/x-component", true),
+            (Action, "/", 500, "content-type=text/plain", true),
+            (Action, "/export", 200, "content-type=text/csv", false),
+        ] {
+            let (name, value) = header.split_once('=').unwrap();
+            let response = Response::builder().status(status).header(name, value);
+            let is_met = need.is_met_by(path, &response.body(()).unwrap());
+            assert_eq!(is_met, expected, "{path} {status} {header}");
         }
     }
 }
