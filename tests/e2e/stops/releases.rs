@@ -23,6 +23,11 @@ fn release(shop: &Shop, version: u32, fault: &str, keys: &str) -> Output {
     )
 }
 
+/// Returns a script that sends one request again and again: curl doesn't send the fragment.
+fn reload_an_order() -> String {
+    format!("exec curl -s --rate 5/s '{URL}/orders/1#[1-100000]' >/dev/null")
+}
+
 #[track_caller]
 fn has_failed(output: &Output, reason: &str) {
     assert!(
@@ -75,9 +80,7 @@ fn a_bad_release_behind_a_pool_of_connections_replaces_nothing(shop: &Shop) {
     shop.run("! minictl inspect $(minictl ps -q) | grep VERSION=2");
     shop.serves(1);
 
-    let _visitor = shop.spawn(&format!(
-        "exec curl -s --rate 5/s '{URL}/orders/[1-100000]' >/dev/null"
-    ));
+    let _visitor = shop.spawn(&reload_an_order());
     has_failed(&release(3, "orders"), "requests with the new version");
     shop.runs(3);
     shop.run("! minictl inspect $(minictl ps -q) | grep VERSION=3");
@@ -170,10 +173,8 @@ fn a_stranger_decides_nothing_but_the_only_visitor_does(shop: &Shop) {
     shop.run("minictl why shop");
     drop(stranger);
 
-    shop.run(&format!("curl -sf '{URL}/orders/[1-5]'"));
-    let visitor = shop.spawn(&format!(
-        "exec curl -s --rate 5/s '{URL}/orders/[1-100000]' >/dev/null"
-    ));
+    shop.run(&format!("curl -sf {URL}/orders/1"));
+    let visitor = shop.spawn(&reload_an_order());
     let watched = format!("{stops_first}, deploy: {{update_config: {{monitor: 1h}}}}");
     has_failed(
         &release(shop, 3, "orders", &watched),

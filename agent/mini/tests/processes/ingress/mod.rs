@@ -5,6 +5,7 @@ mod attacks;
 mod configs;
 mod confinement;
 mod differential;
+mod evidence;
 mod files;
 mod floods;
 mod framing;

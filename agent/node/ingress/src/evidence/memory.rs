@@ -3,15 +3,20 @@
 //! Requests are of one *kind* if they have the same method, path and names of parameters. All parts
 //! with a digit count as equal, because they are usually IDs.
 //!
+//! A visitor chooses the IDs, values and headers, and can choose some that every version fails. So
+//! its failure only weighs more than that of a stranger if the very same request has worked for it.
+//!
 //! All services share one table of hashes with a fixed size, so visitors can't make it grow. A new
 //! entry may replace an old one. That only makes a failure doubtful, and then a probe decides.
 
 use std::hash::{BuildHasher, Hash, Hasher, RandomState};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use connections::Client;
 use foldhash::quality::FixedState;
-use http::Method;
+use http::{Method, Request};
+use hyper::body::Body;
 
 use super::visitors::Reputation;
 
@@ -23,6 +28,8 @@ const VALUE_BITS: u64 = 0xffff_ffff;
 /// The value of [`Fact::UsedBy`] if there was more than one visitor.
 const SEVERAL: u64 = 0;
 const MINUTE_MS: u64 = 60_000;
+/// The most requests of one kind that are remembered for one visitor.
+const PLACES: u32 = 16;
 
 /// What matters of a request here.
 #[derive(Debug)]
@@ -31,8 +38,34 @@ pub(crate) struct Visit<'a> {
     pub(crate) path: &'a str,
     pub(crate) query: Option<&'a str>,
     pub(crate) visitor: Client,
-    /// The number of its headers.
-    pub(crate) headers: usize,
+    pub(crate) fingerprint: Option<Fingerprint>,
+}
+
+/// A hash of all that a visitor has sent in a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Fingerprint(u32);
+
+impl Fingerprint {
+    /// Returns `None` if the request has a body, which is not known yet.
+    pub(crate) fn of(request: &Request<impl Body>) -> Option<Fingerprint> {
+        static HASHER: LazyLock<FixedState> = LazyLock::new(secret_hasher);
+        if !request.body().is_end_stream() {
+            return None;
+        }
+
+        let mut hasher = HASHER.build_hasher();
+        let uri = request.uri();
+        let authority = uri.authority().map(|authority| authority.as_str());
+        (request.version(), authority, uri.path(), uri.query()).hash(&mut hasher);
+        for (name, value) in request.headers() {
+            (name.as_str(), value.as_bytes()).hash(&mut hasher);
+        }
+        Some(Fingerprint(hasher.finish() as u32))
+    }
+}
+
+fn secret_hasher() -> FixedState {
+    FixedState::with_seed(RandomState::new().hash_one(()))
 }
 
 /// Something that can be known about a kind of request.
@@ -40,10 +73,10 @@ pub(crate) struct Visit<'a> {
 enum Fact {
     Worked,
     WasSlow,
-    /// It has worked for the visitor with this hash, with so many headers.
+    /// The value is the fingerprint of a request that has worked for the visitor with this hash.
     WorkedFor {
         visitor: u64,
-        headers: usize,
+        place: u32,
     },
     /// The value is the hash of the only visitor for whom it has worked in this minute.
     UsedBy {
@@ -59,9 +92,8 @@ pub(super) struct Memory {
 
 impl Default for Memory {
     fn default() -> Memory {
-        let seed = RandomState::new().hash_one(());
         Memory {
-            hasher: FixedState::with_seed(seed),
+            hasher: secret_hasher(),
         }
     }
 }
@@ -71,9 +103,11 @@ impl Memory {
     pub(super) fn remember(&self, visit: &Visit<'_>, was_slow: bool, now: u64) {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
-        let headers = visit.headers;
         self.set(kind, Fact::Worked, 0);
-        self.set(kind, Fact::WorkedFor { visitor, headers }, 0);
+        if let Some(Fingerprint(hash)) = visit.fingerprint {
+            let place = hash % PLACES;
+            self.set(kind, Fact::WorkedFor { visitor, place }, hash.into());
+        }
         if was_slow {
             self.set(kind, Fact::WasSlow, 0);
         }
@@ -92,7 +126,10 @@ impl Memory {
     pub(super) fn reputation(&self, visit: &Visit<'_>, now: u64) -> Reputation {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
-        let headers = visit.headers;
+        let is_repeated = visit.fingerprint.is_some_and(|Fingerprint(hash)| {
+            let place = hash % PLACES;
+            self.get(kind, Fact::WorkedFor { visitor, place }) == Some(hash.into())
+        });
         let had_others = |minute| {
             let user = self.get(kind, Fact::UsedBy { minute });
             user.is_some_and(|user| user != visitor)
@@ -101,10 +138,7 @@ impl Memory {
 
         if self.get(kind, Fact::Worked).is_none() {
             Reputation::UnknownRequest
-        } else if self
-            .get(kind, Fact::WorkedFor { visitor, headers })
-            .is_none()
-        {
+        } else if !is_repeated {
             Reputation::Newcomer
         } else if had_others(minute) || had_others(minute.saturating_sub(1)) {
             Reputation::Regular
@@ -170,12 +204,13 @@ mod tests {
 
     fn visit<'a>(method: &'a Method, target: &'a str, visitor: u8) -> Visit<'a> {
         let mut parts = target.split('?');
+        let request = Request::get(target).body(String::new()).unwrap();
         Visit {
             method,
             path: parts.next().unwrap(),
             query: parts.next(),
             visitor: IpAddr::from([192, 0, 2, visitor]).into(),
-            headers: 3,
+            fingerprint: Fingerprint::of(&request),
         }
     }
 
@@ -190,7 +225,9 @@ mod tests {
         }
 
         for (method, target, visitor, minutes, expected) in [
-            (Method::GET, "/orders/a81f?tab=paid", 1, 0, OnlyUser),
+            (Method::GET, "/orders/17?tab=open", 1, 0, OnlyUser),
+            (Method::GET, "/orders/17?tab=paid", 1, 0, Newcomer),
+            (Method::GET, "/orders/a81f?tab=open", 1, 0, Newcomer),
             (Method::GET, "/orders/17?tab=open", 2, 0, Newcomer),
             (Method::PUT, "/orders/17?tab=open", 1, 0, UnknownRequest),
             (Method::GET, "/orders/all?tab=open", 1, 0, UnknownRequest),

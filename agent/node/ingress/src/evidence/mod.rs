@@ -19,7 +19,7 @@ use model::ResponseCounts;
 use crate::clock;
 use crate::mutex::lock;
 use memory::Memory;
-pub(crate) use memory::Visit;
+pub(crate) use memory::{Fingerprint, Visit};
 use visitors::{FailedVisitors, Reputation};
 
 /// A visitor who leaves without an answer after this time was kept waiting.

@@ -213,7 +213,7 @@ impl FrontPage {
             path: &self.path,
             query: None,
             visitor: IpAddr::from(Ipv4Addr::UNSPECIFIED).into(),
-            headers: 0,
+            fingerprint: None,
         };
         service.good_probe_at.load(Relaxed) != 0
             || service.knows(&visit)

@@ -12,11 +12,11 @@ const WINDOW_MS: u64 = 10 * 60_000;
 pub(super) enum Reputation {
     /// No request of this kind has ever worked.
     UnknownRequest,
-    /// It has worked, but only for others.
+    /// Requests of its kind have worked, but not this very request for this visitor.
     Newcomer,
-    /// It has worked for this visitor, and lately for others too.
+    /// The very same request has worked for this visitor, and lately its kind for others too.
     Regular,
-    /// It has worked for this visitor, and nobody else uses it.
+    /// The very same request has worked for this visitor, and nobody else uses its kind.
     OnlyUser,
 }
 

@@ -11,7 +11,7 @@ use telemetry::requests::HIDDEN_PATH;
 use super::upstream::Claim;
 use crate::backend::{Backend, Lease, Target};
 use crate::departure::Transfer;
-use crate::evidence::{LONG_WAIT, RequestOutcome, Visit, Wait};
+use crate::evidence::{Fingerprint, LONG_WAIT, RequestOutcome, Visit, Wait};
 use crate::log::{self, Fields};
 use crate::sender::Sender;
 use crate::server::client_connection::{ClientConnection, Visitor};
@@ -32,8 +32,7 @@ pub(crate) struct Record {
     method: Method,
     uri: Uri,
     version: Version,
-    /// The number of its headers.
-    headers: usize,
+    fingerprint: Option<Fingerprint>,
     /// Its body, if that is streamed.
     upload: Option<Arc<Progress>>,
     /// Its wait for the head of the response, while an update is judged.
@@ -67,7 +66,7 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    pub(crate) fn new<B>(client: Arc<ClientConnection>, request: &Request<B>) -> Self {
+    pub(crate) fn new(client: Arc<ClientConnection>, request: &Request<impl Body>) -> Self {
         client.begin_request(request.version());
         Self {
             client,
@@ -75,7 +74,7 @@ impl Record {
             method: request.method().clone(),
             uri: request.uri().clone(),
             version: request.version(),
-            headers: request.headers().len(),
+            fingerprint: Fingerprint::of(request),
             upload: None,
             wait: None,
             transfer: None,
@@ -132,7 +131,7 @@ impl Record {
             path: self.uri.path(),
             query: self.uri.query(),
             visitor: self.visitor().ip.into(),
-            headers: self.headers,
+            fingerprint: self.fingerprint,
         }
     }
 

@@ -1,0 +1,72 @@
+//! What one visitor can and can't have held against a task.
+
+use std::path::Path;
+
+use serde_json::Value;
+use testkit::wait;
+
+use crate::ingress::rig::Browser;
+use crate::ingress::servers::Servers;
+
+/// Fails for an `x` in the query, the cookie or the body, and for everything once the file `broken`
+/// exists, except for the front page.
+const SERVER: &str = "
+require('http').createServer((request, response) => {
+  let input = request.url + request.headers.cookie;
+  request.on('data', (data) => input += data).on('end', () => {
+    const isBroken = request.url !== '/' && require('fs').existsSync('broken');
+    response.writeHead(isBroken || input.includes('x') ? 500 : 200).end();
+  });
+}).listen(process.env.OWN, '127.0.0.1');
+";
+
+async fn start() -> Option<Servers> {
+    let mut servers = Servers::new().await?;
+    servers.write("server.js", SERVER);
+    let task = servers.start("node server.js").await;
+    servers.serve(&[("", &task)]).await;
+    Some(servers)
+}
+
+/// Waits until the log has so many requests, which are counted by then, and returns the last one.
+async fn logged(log: &Path, count: usize) -> Value {
+    let read = || std::fs::read_to_string(log).unwrap_or_default();
+    wait::holds("the request is logged", || {
+        read().matches('\n').count() >= count
+    })
+    .await;
+    serde_json::from_str(read().lines().nth(count - 1).expect("a line")).expect("JSON")
+}
+
+async fn failures_of_task(servers: &mut Servers) -> u64 {
+    let stats = servers.ingress.client.stats().await.expect("statistics");
+    stats.services[0].backends[0].answers.failed
+}
+
+#[tokio::test]
+async fn one_visitor_decides_only_with_the_very_request_that_has_worked() {
+    let Some(mut servers) = start().await else {
+        return;
+    };
+    let log = servers.ingress.log();
+    let mut browser = Browser::new(servers.port);
+    let requests = |id: char| {
+        [
+            format!("GET /item?id={id}&mine HTTP/1.1\r\nhost: a\r\n\r\n"),
+            format!("GET /cart HTTP/1.1\r\nhost: a\r\ncookie: {id}\r\n\r\n"),
+            format!("POST /order HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\n\r\n{id}"),
+        ]
+    };
+    for (id, status) in [('1', 200), ('x', 500)] {
+        for request in requests(id) {
+            assert_eq!(browser.ask(&request).await.expect("a page").status, status);
+        }
+    }
+    logged(&log, 6).await;
+    assert_eq!(failures_of_task(&mut servers).await, 0);
+
+    servers.write("broken", "");
+    browser.ask(&requests('1')[0]).await.expect("a page");
+    logged(&log, 7).await;
+    assert_eq!(failures_of_task(&mut servers).await, 1);
+}
