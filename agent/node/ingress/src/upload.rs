@@ -72,6 +72,8 @@ pub(crate) struct Progress {
     moved: AtomicU64,
     /// Since when the task has been waiting for more data; 0 if it is not.
     waiting_since: AtomicU64,
+    /// The sum of the waits for the client that have ended, in milliseconds.
+    waited_ms: AtomicU64,
     done: AtomicBool,
     error: OnceLock<BodyError>,
     /// Whether the client still waits for `100 Continue`.
@@ -88,6 +90,23 @@ impl Progress {
     /// Since when more data has been wanted that the client has not sent yet.
     pub(crate) fn waiting_since(&self) -> Option<u64> {
         Some(self.waiting_since.load(Relaxed)).filter(|since| *since > 0)
+    }
+
+    /// For how long the request has been held up by its client so far.
+    pub(crate) fn delay(&self) -> Duration {
+        Duration::from_millis(self.waited_ms.load(Relaxed)) + self.silence()
+    }
+
+    /// For how long the current wait for the client has lasted.
+    pub(crate) fn silence(&self) -> Duration {
+        self.waiting_since().map_or(Duration::ZERO, |since| {
+            Duration::from_millis(clock::now().saturating_sub(since))
+        })
+    }
+
+    fn add_wait(&self, since: u64) {
+        self.waited_ms
+            .fetch_add(clock::now().saturating_sub(since), Relaxed);
     }
 
     /// Whether all data was forwarded.
@@ -139,7 +158,9 @@ impl Upload {
             let progress = stream.progress.clone();
             progress.is_withheld.store(true, Relaxed);
             stream.hold = Some(ContinueWaiter(Box::pin(async move {
+                let began = clock::now();
                 let _ = tokio::time::timeout(CONTINUE_TIMEOUT, progress.continued.notified()).await;
+                progress.add_wait(began);
                 progress.is_withheld.store(false, Relaxed);
             })));
         } else {
@@ -279,7 +300,9 @@ impl Stream {
             progress.waiting_since.store(since, Relaxed);
             return Poll::Pending;
         };
-        progress.waiting_since.store(0, Relaxed);
+        if let since @ 1.. = progress.waiting_since.swap(0, Relaxed) {
+            progress.add_wait(since);
+        }
         progress.moved.store(clock::now(), Relaxed);
         progress.done.store(self.rest.is_none(), Relaxed);
         Poll::Ready(data.map(|data| data.map(Frame::data)))

@@ -47,7 +47,7 @@ pub(crate) struct Fingerprint(u32);
 
 impl Fingerprint {
     /// Returns `None` if the request has a body, which is not known yet.
-    pub(crate) fn of(request: &Request<impl Body>) -> Option<Fingerprint> {
+    pub(crate) fn of(request: &Request<impl Body>, is_secure: bool) -> Option<Fingerprint> {
         static HASHER: LazyLock<FixedState> = LazyLock::new(secret_hasher);
         if !request.body().is_end_stream() {
             return None;
@@ -56,7 +56,14 @@ impl Fingerprint {
         let mut hasher = HASHER.build_hasher();
         let uri = request.uri();
         let authority = uri.authority().map(|authority| authority.as_str());
-        (request.version(), authority, uri.path(), uri.query()).hash(&mut hasher);
+        (
+            is_secure,
+            request.version(),
+            authority,
+            uri.path(),
+            uri.query(),
+        )
+            .hash(&mut hasher);
         for (name, value) in request.headers() {
             (name.as_str(), value.as_bytes()).hash(&mut hasher);
         }
@@ -210,7 +217,7 @@ mod tests {
             path: parts.next().unwrap(),
             query: parts.next(),
             visitor: IpAddr::from([192, 0, 2, visitor]).into(),
-            fingerprint: Fingerprint::of(&request),
+            fingerprint: Fingerprint::of(&request, false),
         }
     }
 

@@ -18,6 +18,7 @@ use model::ResponseCounts;
 
 use crate::clock;
 use crate::mutex::lock;
+use crate::upload::Progress;
 use memory::Memory;
 pub(crate) use memory::{Fingerprint, Visit};
 use visitors::{FailedVisitors, Reputation};
@@ -102,8 +103,7 @@ struct Findings {
     doubtful: u64,
     /// Whether a probe has confirmed failures, and none has worked since.
     awaits_recovery: bool,
-    /// The start of each open [`Wait`].
-    waits: Vec<Weak<u64>>,
+    waits: Vec<Weak<Wait>>,
     ready_since: Option<u64>,
     has_prober: bool,
 }
@@ -111,7 +111,17 @@ struct Findings {
 /// Counts a request as waiting for its answer, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Wait {
-    _since: Arc<u64>,
+    since: u64,
+    upload: Option<Arc<Progress>>,
+}
+
+impl Wait {
+    /// Its length so far, without the time that the visitor has taken for the body.
+    fn length_ms(&self) -> u64 {
+        let delay = self.upload.as_ref().map(|upload| upload.delay());
+        let delay_ms = delay.unwrap_or_default().as_millis() as u64;
+        clock::now().saturating_sub(self.since + delay_ms)
+    }
 }
 
 impl TaskEvidence {
@@ -173,23 +183,24 @@ impl TaskEvidence {
         self.is_on_probation.load(Relaxed)
     }
 
-    pub(crate) fn begin_wait(&self) -> Wait {
-        let since = Arc::new(clock::now());
+    pub(crate) fn begin_wait(&self, upload: Option<Arc<Progress>>) -> Arc<Wait> {
+        let since = clock::now();
+        let wait = Arc::new(Wait { since, upload });
         let waits = &mut lock(&self.slow_path).waits;
         if waits.len() == waits.capacity() {
             waits.retain(|wait| wait.strong_count() > 0);
         }
-        waits.push(Arc::downgrade(&since));
-        Wait { _since: since }
+        waits.push(Arc::downgrade(&wait));
+        wait
     }
 
     pub(crate) fn answers(&self) -> ResponseCounts {
         let findings = lock(&self.slow_path);
-        let oldest_wait = findings.waits.iter().find_map(Weak::upgrade);
+        let waits = findings.waits.iter().filter_map(Weak::upgrade);
         ResponseCounts {
             total: self.successes.load(Relaxed) + findings.answers.failed,
             recently_failed: self.recent.load(Relaxed).count_ones().into(),
-            longest_wait_ms: oldest_wait.map_or(0, |since| clock::now().saturating_sub(*since)),
+            longest_wait_ms: waits.map(|wait| wait.length_ms()).max().unwrap_or(0),
             ..findings.answers
         }
     }

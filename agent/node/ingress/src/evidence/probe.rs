@@ -135,7 +135,7 @@ impl FrontPage {
     }
 
     async fn probe(&self, backend: &Backend) -> Outcome {
-        let _wait = backend.evidence.begin_wait();
+        let _wait = backend.evidence.begin_wait(None);
         let Ok(Some(mut response)) = timeout(TIMEOUT, self.send(backend)).await else {
             return Outcome::Unanswered;
         };

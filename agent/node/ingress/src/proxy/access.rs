@@ -126,7 +126,7 @@ pub(super) async fn authenticate(
     target: &Target,
     asked: &RequestTarget<'_>,
     parts: &mut Parts,
-    record: &Record,
+    record: &mut Record,
 ) -> Result<Vec<HeaderValue>, Reply> {
     let site = &target.site;
     if !site.passwords.users.is_empty() {
@@ -140,17 +140,13 @@ pub(super) async fn authenticate(
                 r#"Basic realm="restricted", charset="UTF-8""#,
             )
         };
-        let user = site
-            .passwords
-            .check(record.visitor().ip, parts.headers.get(AUTHORIZATION))
-            .await
-            .map_err(|why| match why {
-                Refusal::Wrong => refusal(),
-                Refusal::Busy => {
-                    error(StatusCode::TOO_MANY_REQUESTS, "too many attempts to log in")
-                        .with(RETRY_AFTER, "5")
-                }
-            })?;
+        let credentials = parts.headers.get(AUTHORIZATION);
+        let check = site.passwords.check(record.visitor().ip, credentials);
+        let user = record.queue(check).await.map_err(|why| match why {
+            Refusal::Wrong => refusal(),
+            Refusal::Busy => error(StatusCode::TOO_MANY_REQUESTS, "too many attempts to log in")
+                .with(RETRY_AFTER, "5"),
+        })?;
         parts
             .headers
             .insert("x-forwarded-user", user.try_into().map_err(|_| refusal())?);
@@ -203,7 +199,7 @@ async fn ask(
     url: &ForwardAuth,
     asked: &RequestTarget<'_>,
     parts: &Parts,
-    outer: &Record,
+    outer: &mut Record,
 ) -> Result<Reply, Reply> {
     let path = PathAndQuery::try_from(&url.path).map_err(|_| bad_path())?;
     let text = |text: &str| HeaderValue::from_str(text).map_err(|_| bad_path());
@@ -237,7 +233,10 @@ async fn ask(
     (record.host, record.target) = (Some(host), Some(target.clone()));
     let next_target = |_: &mut Record| find().filter(|found| found.continues(&target));
     let mut verdict = match exchange(&target, next_target, request, &mut record).await {
-        Ok(answer) => Reply(pass_on(answer).into()),
+        Ok(answer) => {
+            outer.is_unauthorized = !answer.response.status().is_success();
+            Reply(pass_on(answer).into())
+        }
         Err(failure) => failed(&target, &failure),
     };
 

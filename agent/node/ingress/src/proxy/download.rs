@@ -148,7 +148,7 @@ impl Body for Download {
                 Some(Ok(frame)) => {
                     record.bytes += frame.data_ref().map_or(0, Bytes::len) as u64;
                 }
-                Some(Err(_)) => (record.broken, record.at_fault) = (true, true),
+                Some(Err(_)) => record.note_break(),
                 None => {}
             }
         }

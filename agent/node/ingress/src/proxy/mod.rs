@@ -178,6 +178,7 @@ async fn forward(
     let waits_for_task = expects_continue && !target.protocol.is_http2();
     let body = Upload::new(body, site.options.max_body, waits_for_task).await;
     let request = body.map(|body| {
+        record.upload = body.progress();
         let mut request = Request::from_parts(parts, body);
         if !target.protocol.is_http2() {
             prepare_http1(&mut request, version, record);
@@ -438,7 +439,8 @@ async fn upload(
         let admitted = ticket
             .insert(queued.ok_or(Failure::TooManyUploads)?)
             .admitted();
-        tokio::time::timeout(target.timeout, admitted)
+        record
+            .queue(tokio::time::timeout(target.timeout, admitted))
             .await
             .map_err(|_| Failure::TooManyUploads)?;
     }

@@ -24,19 +24,27 @@ const MAX_LOGGED: usize = 512;
 /// A request whose body may have more bytes than this is an upload, which can take any time.
 const MAX_FORM: u64 = 64 << 10;
 
+/// A task that breaks off a response later than this may have given up on a slow reader.
+const SLOW_READ: Duration = Duration::from_millis(500);
+
 /// A request in flight. Dropping it marks the request as done.
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) client: Arc<ClientConnection>,
     started: Instant,
+    /// The time that it has spent [in its visitor's own queues](Self::queue), and the start of the
+    /// current such wait.
+    queued: Duration,
+    queued_since: Option<Instant>,
     method: Method,
     uri: Uri,
     version: Version,
+    /// `None` if the visitor has had more influence on the outcome than a fingerprint shows.
     fingerprint: Option<Fingerprint>,
-    /// Its body, if that is streamed.
-    upload: Option<Arc<Progress>>,
+    /// Its body, if it has one.
+    pub(super) upload: Option<Arc<Progress>>,
     /// Its wait for the head of the response, while an update is judged.
-    wait: Option<Wait>,
+    wait: Option<Arc<Wait>>,
     /// Its upload, and later its download.
     pub(super) transfer: Option<Arc<Transfer>>,
     pub(crate) host: Option<HeaderValue>,
@@ -49,6 +57,7 @@ pub(crate) struct Record {
     /// How often it was given to a task.
     pub(crate) tries: u32,
     status: u16,
+    /// The [latency](Self::latency) of the head of the response.
     head: Duration,
     pub(crate) bytes: u64,
     /// The response was truncated.
@@ -61,6 +70,8 @@ pub(crate) struct Record {
     pub(crate) breaks_page: bool,
     /// Its task was chosen for having such a file, so the client must not stick to it.
     pub(crate) is_diverted: bool,
+    /// An authentication service has refused it, and is judged for that answer itself.
+    pub(super) is_unauthorized: bool,
     /// The client, if a trusted proxy has named it.
     pub(crate) forwarded: Option<Visitor>,
 }
@@ -68,13 +79,16 @@ pub(crate) struct Record {
 impl Record {
     pub(crate) fn new(client: Arc<ClientConnection>, request: &Request<impl Body>) -> Self {
         client.begin_request(request.version());
+        let fingerprint = Fingerprint::of(request, client.peer.secure);
         Self {
             client,
             started: Instant::now(),
+            queued: Duration::ZERO,
+            queued_since: None,
             method: request.method().clone(),
             uri: request.uri().clone(),
             version: request.version(),
-            fingerprint: Fingerprint::of(request),
+            fingerprint,
             upload: None,
             wait: None,
             transfer: None,
@@ -92,6 +106,7 @@ impl Record {
             is_miss: false,
             breaks_page: false,
             is_diverted: false,
+            is_unauthorized: false,
             forwarded: None,
         }
     }
@@ -105,7 +120,6 @@ impl Record {
         self.tries += 1;
         self.lease = Some(backend.lease());
         self.at_fault = false;
-        self.upload = body.progress();
 
         // A gRPC stream may never end.
         let is_finite = self.target.iter().all(|target| !target.protocol.is_http2());
@@ -122,16 +136,50 @@ impl Record {
                     .is_some_and(|size| size <= MAX_FORM)
                 && service.knows(&self.visit())
         });
-        self.wait = is_timed.then(|| backend.evidence.begin_wait());
+        self.wait = is_timed.then(|| backend.evidence.begin_wait(body.progress()));
+    }
+
+    /// Waits for something that the visitor's other requests can hold up.
+    pub(super) async fn queue<T>(&mut self, turn: impl Future<Output = T>) -> T {
+        let since = *self.queued_since.insert(Instant::now());
+        let output = turn.await;
+        self.queued_since = None;
+        self.queued += since.elapsed();
+        output
+    }
+
+    /// The time since the request began, without the delays that its visitor has caused.
+    fn latency(&self) -> Duration {
+        let end = self.queued_since.unwrap_or_else(Instant::now);
+        let of_body = self.upload.as_ref().map(|upload| upload.delay());
+        (end - self.started).saturating_sub(self.queued + of_body.unwrap_or_default())
+    }
+
+    /// Records that the task's response has ended early.
+    pub(super) fn note_break(&mut self) {
+        // The client of a gRPC stream may be silent for long.
+        let is_stalled = |upload: &Progress| self.claim.is_none() && upload.silence() >= LONG_WAIT;
+        let is_spoiled = self
+            .upload
+            .as_deref()
+            .is_some_and(|upload| upload.error().is_some() || is_stalled(upload));
+
+        self.broken = true;
+        self.at_fault = !is_spoiled;
+        if self.latency() > self.head + SLOW_READ {
+            self.fingerprint = None;
+        }
     }
 
     fn visit(&self) -> Visit<'_> {
+        // On a shared connection, the visitor's other requests can stall this one.
+        let is_shared = matches!(self.claim, Some(Claim::Shared(_)));
         Visit {
             method: &self.method,
             path: self.uri.path(),
             query: self.uri.query(),
             visitor: self.visitor().ip.into(),
-            fingerprint: self.fingerprint,
+            fingerprint: self.fingerprint.filter(|_| !is_shared),
         }
     }
 
@@ -146,7 +194,7 @@ impl Record {
 
         match self.status {
             _ if self.at_fault => RequestOutcome::Failed,
-            0 if was_due() => RequestOutcome::Abandoned(self.started.elapsed()),
+            0 if was_due() => RequestOutcome::Abandoned(self.latency()),
             1..400 => RequestOutcome::Worked(self.head),
             500.. if !is_planned() => RequestOutcome::Failed,
             _ => RequestOutcome::Refused,
@@ -157,7 +205,7 @@ impl Record {
     pub(crate) fn answered(&mut self, status: u16) {
         self.status = status;
         self.wait = None;
-        self.head = self.started.elapsed();
+        self.head = self.latency();
     }
 
     pub(crate) fn wants_body(&self) -> bool {
@@ -252,7 +300,7 @@ impl Drop for Record {
                     let task = &lease.backend().evidence;
                     task.note(&target.counters.evidence, &self.visit(), ending);
                 }
-                None if has_failed => target.counters.count_unserved(),
+                None if has_failed && !self.is_unauthorized => target.counters.count_unserved(),
                 _ => {}
             }
             target
