@@ -36,6 +36,15 @@ pub struct KnownCluster {
     pub id: String,
     /// The host names of the other managers, and then their addresses.
     pub managers: Vec<String>,
+    /// The node ID of this manager.
+    #[serde(default)]
+    pub node_id: String,
+    /// The node IDs of the other managers.
+    #[serde(default)]
+    pub manager_ids: Vec<String>,
+    /// This manager's [proof](crate::stand_in::proof) for the context.
+    #[serde(default)]
+    pub proof: String,
 }
 
 /// All saved contexts, and the current one.

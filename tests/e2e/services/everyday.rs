@@ -234,3 +234,33 @@ fn a_context_reaches_a_stack_but_no_container_through_another_manager() {
     );
     cluster.sh("node1", "ip link set eth0 up").ok();
 }
+
+#[test]
+fn the_server_of_a_context_cannot_send_commands_to_another_cluster() {
+    let Some(cluster) = Cluster::start(2, 1) else {
+        return;
+    };
+    cluster.on("node3", "cluster leave").ok();
+    let production = address("node1");
+    let lab = SshLab::start(&cluster, "node3", &[("node1", &production)]);
+
+    // `staging` gives the answer of the real manager node2, and then refuses logins.
+    let answer = cluster.on("node2", "internal managers").ok().text();
+    cluster.host().write_file("answer", answer);
+    lab.laptop(&shop_script(
+        &cluster,
+        r#"unset MINI_HOST; export XDG_CONFIG_HOME=$PWD/config
+        cp ../answer .; grep node1 answer
+        printf '#!/bin/sh\ncase "$*" in *root@staging*managers*) cat %s || exit 255;; *root@staging*) exit 255;; *) exec %s "$@";; esac' \
+            $PWD/answer $(command -v ssh) >ssh
+        chmod +x ssh; PATH=$PWD:$PATH
+        echo rows | minictl -H root@node1 secret create bank -
+
+        minictl context create staging --endpoint root@staging
+        code 1 minictl --context staging secret ls
+        rm answer
+        refuses "doesn't confirm" minictl --context staging secret rm bank
+        minictl -H root@node1 secret rm bank"#,
+    ))
+    .ok();
+}

@@ -54,8 +54,7 @@ pub(crate) enum InternalCommand {
     /// Run a command for the minictl at the other end of standard input and output
     Relay,
     Forwarded(forwarded::Args),
-    /// Print the other managers of this host's cluster
-    Managers,
+    Managers(managers::Args),
     Manual(manual::Args),
     LabHost(crate::commands::lab::host::Args),
 }
@@ -87,7 +86,7 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
         InternalCommand::Forwarded(_) | InternalCommand::DeployCommit => {
             unreachable!("it is replaced by the command that it carries")
         }
-        InternalCommand::Managers => managers::list(invocation),
+        InternalCommand::Managers(args) => managers::list(&args, invocation),
         InternalCommand::Manual(args) => manual::manual(&args),
         InternalCommand::LabHost(args) => crate::commands::lab::host::hold(args),
     }
