@@ -17,7 +17,7 @@ use sys::debug_log::Logged;
 use tempfile::NamedTempFile;
 
 use crate::wire::CallerRequest;
-use crate::{Caller, Error};
+use crate::{Caller, Error, accept_own_user};
 
 /// A page that has been shown. Keep it while the page is served, because a browser may still be
 /// reading the file that leads there.
@@ -70,7 +70,8 @@ impl PageOffer {
             .map_err(|error| format!("listen on {address} for the dashboard: {error}"))?;
         let address = listener.local_addr()?;
         thread::spawn(move || {
-            for connection in listener.incoming() {
+            loop {
+                let connection = accept_own_user(&listener);
                 if let Err(error) = connection.and_then(|browser| pass_on(browser, &host, port)) {
                     warn(&format!("pass a connection on to {host}: {error}"));
                 }

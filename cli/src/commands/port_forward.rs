@@ -28,18 +28,24 @@ pub(crate) fn listen(args: &PortForwardArgs, invocation: &Invocation) -> Outcome
     let listener = TcpListener::bind((args.address, local)).map_err(|error| {
         format!("listen on port {local}: {error}; for another one, write LOCAL_PORT:{target}")
     })?;
+    if !args.address.to_canonical().is_loopback() {
+        warn(&format!(
+            "everybody who reaches {} can use this port, also the other users of this machine",
+            args.address
+        ));
+    }
     print(&format!(
         "Forwarding {} to port {target} of {}. Press Ctrl-C to stop.\n",
         listener.local_addr()?,
         args.replica.name
     ))?;
 
-    for connection in listener.incoming() {
+    loop {
+        let connection = remote::accept_own_user(&listener);
         if let Err(error) = connection.and_then(|client| pass_on(client, args, invocation)) {
             warn(&format!("forward a connection: {error}"));
         }
     }
-    Ok(0)
 }
 
 fn pass_on(client: TcpStream, args: &PortForwardArgs, invocation: &Invocation) -> io::Result<()> {

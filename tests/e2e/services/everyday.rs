@@ -49,6 +49,8 @@ const PORT_FORWARD: &str = r#"
     minictl port-forward db 15432:5432 >../forwarding 2>&1 & forward=$!
     eventually prints rows curl -fsS http://127.0.0.1:15432/
     refuses 'for another one' minictl port-forward db 15432:5432
+    if setpriv --reuid 65534 curl -q -fsS http://127.0.0.1:15432/; then exit 1; fi
+    eventually prints 'belongs to another user' cat ../forwarding
 
     head -c 3M /dev/urandom >large; minictl exec -i db sh -c 'cat >/tmp/large' <large
     curl -fsS http://127.0.0.1:15432/large | cmp - large
