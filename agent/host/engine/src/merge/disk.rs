@@ -24,6 +24,10 @@ const SEAL: &CStr = c"user.mini.sent";
 /// The name in the base under which an entry is completed.
 const DRAFT: &str = "draft";
 
+/// The most bytes of holes in a file of a copy that is read. Holes cost a container nothing, so it
+/// could keep a comparison busy for hours.
+const MAX_HOLES: u64 = 256 << 20;
+
 /// Says how a file has got into a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileOrigin {
@@ -72,7 +76,8 @@ pub fn list(source: &Path) -> Result<Files> {
 
         let mut files = Files::new();
         for path in tree.scan(|_| true)?.found.into_keys() {
-            let entry = tree.read(&path)?.filter(|entry| *entry != Entry::Other);
+            let entry = tree.describe(&path, u64::MAX)?;
+            let entry = entry.filter(|entry| *entry != Entry::Other);
             files.extend(entry.map(|entry| (path, entry)));
         }
         Ok(files)
@@ -124,16 +129,22 @@ impl<'a> Tree<'a> {
         Ok(scan)
     }
 
-    /// Describes an entry; `None` if it is missing.
+    /// Describes an entry; `None` if it is missing. A file with more than [`MAX_HOLES`] is not
+    /// read, and equals no file of the project.
     pub(super) fn read(&self, path: &Path) -> io::Result<Option<Entry>> {
+        self.describe(path, MAX_HOLES)
+    }
+
+    fn describe(&self, path: &Path, max_holes: u64) -> io::Result<Option<Entry>> {
         let Some((place, status)) = self.find(path)? else {
             return Ok(None);
         };
+        let holes = status.len().saturating_sub(status.blocks() * 512);
         Ok(Some(if status.is_dir() {
             Entry::Directory
         } else if status.is_symlink() {
             Entry::Link(place.path.read_link()?)
-        } else if status.is_file() {
+        } else if status.is_file() && holes <= max_holes {
             let file = self.base.open_file(&below(self.top, path))?;
             Entry::File {
                 checksum: checksum(file.take(status.len()))?,

@@ -138,3 +138,15 @@ fn adopted_files_are_edited_but_never_removed() {
         scene.sh("grep -x 2 copy/link; grep -x 1 copy/d/a");
     }
 }
+
+#[test]
+fn a_huge_sparse_file_of_a_container_is_a_conflict_without_being_read() {
+    let scene = Scene::new(FileOrigin::Sent);
+    scene.sh("echo 2 >project/a");
+    let earlier = scene.compare();
+
+    // Reading it would take hours.
+    scene.sh("truncate -s 1T copy/a");
+    assert_eq!(scene.compare().plan.conflicts, [PathBuf::from("a")]);
+    scene.copy().update(&earlier, &scene.project()).unwrap_err();
+}
