@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 use std::thread::{self, Scope};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
@@ -60,11 +60,14 @@ impl<'scope, 'env> LayerDownloads<'scope, 'env> {
     ) -> Result<StagedLayer> {
         let mut waiting = false;
         let mut restarted = false;
+        let began = Instant::now();
         loop {
             let store = self.store;
             // This hashes what an earlier pull has downloaded, which may take a while.
             let admission = self
-                .blocking("ingest", move || store.ingest(&blob.digest, blob.size))
+                .blocking("ingest", move || {
+                    store.ingest_after(&blob.digest, blob.size, began.elapsed())
+                })
                 .await??;
             match admission {
                 BlobStatus::Present => {

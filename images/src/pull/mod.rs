@@ -17,6 +17,7 @@ mod tests;
 use std::cell::Cell;
 use std::fs::{File, TryLockError};
 use std::thread;
+use std::time::Instant;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
@@ -35,7 +36,7 @@ use crate::platform::Platform;
 use crate::progress::{LayerState, Progress, PullEvent};
 use crate::reference::Reference;
 use crate::registry::{Client, async_runtime};
-use crate::store::{Image, ImageCommit, Store, StoreError};
+use crate::store::{Image, ImageCommit, Store, StoreError, patience};
 
 /// Pulls of fewer compressed bytes are synced only at their end.
 const WRITEBACK_FROM: u64 = 8 << 20;
@@ -126,7 +127,7 @@ pub fn pull(
 }
 
 /// Waits while another process pulls the same image; then there is nothing left to do. The lock is
-/// on the manifest's file.
+/// on the manifest's file. If the other pull is too slow, this one goes on without the lock.
 fn lock_manifest(store: &Store, resolved: &Resolved, progress: &dyn Progress) -> Result<File> {
     let object = format!("manifest {}", resolved.manifest);
     let Some(file) = store.blob(&resolved.manifest)? else {
@@ -137,6 +138,9 @@ fn lock_manifest(store: &Store, resolved: &Resolved, progress: &dyn Progress) ->
         object,
         source,
     };
+    let sizes = resolved.document.layers.iter().map(|blob| blob.size);
+    let max_wait = patience(sizes.fold(0, u64::saturating_add));
+    let began = Instant::now();
     let mut unreported = resolved.document.layers.iter();
     loop {
         match file.try_lock() {
@@ -145,6 +149,7 @@ fn lock_manifest(store: &Store, resolved: &Resolved, progress: &dyn Progress) ->
             Err(TryLockError::WouldBlock) if progress.is_cancelled() => {
                 return Err(Error::Cancelled);
             }
+            Err(TryLockError::WouldBlock) if began.elapsed() >= max_wait => return Ok(file),
             Err(TryLockError::WouldBlock) => {}
         }
         for blob in &mut unreported {

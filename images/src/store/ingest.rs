@@ -1,15 +1,29 @@
-//! Writes downloaded blobs to the store: one writer for each digest, across all processes.
-//! Downloads can be resumed after a crash.
+//! Writes downloaded blobs to the store: one writer for each digest, across all processes, unless
+//! that one is too slow. Downloads can be resumed after a crash.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use sha2::{Digest as _, Sha256};
 
-use super::{Store, StoreError, StoreResult, UNSEALED, hash_rest, is_same_file, remove_file};
+use super::{
+    Store, StoreError, StoreResult, UNSEALED, hash_rest, is_same_file, remove_file, unique_name,
+};
 use crate::digest::Digest;
+
+/// How long another writer is waited for at least, and the rate in bytes per second that is added
+/// for the size of its blob.
+const MIN_PATIENCE: Duration = Duration::from_secs(60);
+const SLOWEST_RATE: u64 = 256 << 10;
+
+/// Returns how long to wait for another download of so many bytes. Any registry can offer a
+/// well-known layer, and send it as slowly as it likes.
+pub(crate) fn patience(size: u64) -> Duration {
+    MIN_PATIENCE + Duration::from_secs(size / SLOWEST_RATE)
+}
 
 /// Whether a blob has to be downloaded.
 #[derive(Debug)]
@@ -35,7 +49,8 @@ pub struct Ingest {
     file: File,
     hasher: Box<Sha256>,
     offset: u64,
-    /// Delete the data when this is dropped, because it is wrong or the disk is full.
+    /// Delete the data when this is dropped, because it is wrong, nobody would resume it, or the
+    /// disk is full.
     discard: bool,
 }
 
@@ -46,7 +61,35 @@ impl Store {
     /// # Errors
     /// I/O errors.
     pub fn ingest(&self, digest: &Digest, size: u64) -> StoreResult<BlobStatus> {
-        let directory = self.root.join("ingest").join(digest.hex());
+        self.ingest_in(&digest.hex(), digest, size)
+    }
+
+    /// Works like [`Store::ingest`], for a caller that has `waited` for another writer. If that was
+    /// too long, the caller may write a copy of its own, which can't be resumed.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn ingest_after(
+        &self,
+        digest: &Digest,
+        size: u64,
+        waited: Duration,
+    ) -> StoreResult<BlobStatus> {
+        let status = self.ingest(digest, size)?;
+        if !matches!(status, BlobStatus::Busy) || waited < patience(size) {
+            return Ok(status);
+        }
+
+        let name = format!("{}-{}", digest.hex(), unique_name());
+        let mut status = self.ingest_in(&name, digest, size)?;
+        if let BlobStatus::Writable(ingest) = &mut status {
+            ingest.discard = true;
+        }
+        Ok(status)
+    }
+
+    fn ingest_in(&self, name: &str, digest: &Digest, size: u64) -> StoreResult<BlobStatus> {
+        let directory = self.root.join("ingest").join(name);
         let lock = loop {
             if self.has_complete_blob(digest, size)? {
                 return Ok(BlobStatus::Present);
@@ -108,8 +151,9 @@ impl Store {
     /// # Errors
     /// [`StoreError::Mismatch`] if the bytes have another digest, or I/O errors.
     pub fn put_blob(&self, digest: &Digest, bytes: &[u8]) -> StoreResult<()> {
+        let began = Instant::now();
         loop {
-            match self.ingest(digest, bytes.len() as u64)? {
+            match self.ingest_after(digest, bytes.len() as u64, began.elapsed())? {
                 BlobStatus::Present => return Ok(()),
                 BlobStatus::Writable(mut ingest) => {
                     ingest.restart()?;
@@ -117,7 +161,7 @@ impl Store {
                     return ingest.commit();
                 }
                 // Small blobs take only a moment.
-                BlobStatus::Busy => std::thread::sleep(std::time::Duration::from_millis(5)),
+                BlobStatus::Busy => std::thread::sleep(Duration::from_millis(5)),
             }
         }
     }

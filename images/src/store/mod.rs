@@ -54,6 +54,7 @@ pub use commit::{ImageCommit, chain_id};
 pub(crate) use content::ImageContent;
 pub use error::{StoreError, StoreResult};
 pub use images::{Image, ImageSummary, Removed};
+pub(crate) use ingest::patience;
 pub use ingest::{BlobStatus, Ingest};
 pub use leases::Lease;
 pub use records::Layer;

@@ -40,6 +40,40 @@ fn a_download_is_resumed() {
 }
 
 #[test]
+fn a_download_that_is_too_slow_is_overtaken() {
+    let test = TestStore::new();
+    let bytes = b"a layer that many images have";
+    let digest = Digest::of(bytes);
+    let mut slow = writer(&test.store, bytes);
+    slow.write(&bytes[..1]).unwrap();
+    let after = |seconds| {
+        let waited = std::time::Duration::from_secs(seconds);
+        match test
+            .store
+            .ingest_after(&digest, bytes.len() as u64, waited)
+            .unwrap()
+        {
+            BlobStatus::Writable(ingest) => Some(ingest),
+            BlobStatus::Busy | BlobStatus::Present => None,
+        }
+    };
+    assert!(after(59).is_none());
+
+    // Neither a second slow writer nor one that gives up is in the way.
+    let mut abandoned = after(60).unwrap();
+    abandoned.write(&bytes[..1]).unwrap();
+    let mut fast = after(60).unwrap();
+    fast.write(bytes).unwrap();
+    fast.commit().unwrap();
+    assert_eq!(test.store.read_blob(&digest).unwrap(), bytes);
+
+    drop(abandoned);
+    slow.write(&bytes[1..]).unwrap();
+    slow.commit().unwrap();
+    assert_no_leftovers(&test);
+}
+
+#[test]
 fn a_failed_download_leaves_nothing() {
     let test = TestStore::new();
     let bytes = b"what was promised";

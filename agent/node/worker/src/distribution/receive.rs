@@ -1,7 +1,7 @@
 //! Receives a blob from one node.
 
 use std::error::Error;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::v1::GetBlobRequest;
 use api::v1::blobs_client::BlobsClient;
@@ -77,10 +77,13 @@ impl Distribution {
         digest: &Digest,
         size: u64,
     ) -> Result<Option<Ingest>, Failure> {
+        let began = Instant::now();
         loop {
             let digest = digest.clone();
-            let status =
-                self.blocking(move |engine| Ok(engine.images().store()?.ingest(&digest, size)?));
+            let status = self.blocking(move |engine| {
+                let store = engine.images().store()?;
+                Ok(store.ingest_after(&digest, size, began.elapsed())?)
+            });
             match status.await? {
                 BlobStatus::Present => return Ok(None),
                 BlobStatus::Writable(ingest) => return Ok(Some(ingest)),
