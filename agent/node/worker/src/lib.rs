@@ -49,6 +49,7 @@ mod serve;
 mod sockets;
 mod state;
 pub mod step;
+mod turns;
 mod unavailable;
 mod usage;
 mod volumes;

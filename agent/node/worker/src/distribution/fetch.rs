@@ -11,6 +11,7 @@ use tonic::Code;
 use super::receive::DownloadError;
 use super::state::Distribution;
 use crate::failure::Failure;
+use crate::turns::Party;
 
 /// How often a step is tried, and the pause in between. Together they outlast the election of
 /// another leader.
@@ -21,7 +22,12 @@ const AT_ONCE: usize = 3;
 
 impl Distribution {
     /// Makes sure that this node has the image of a task. `name` is `image`, parsed.
-    pub(crate) async fn fetch_for_task(&self, image: &str, name: Reference) -> Result<(), Failure> {
+    pub(crate) async fn fetch_for_task(
+        &self,
+        party: &Party,
+        image: &str,
+        name: Reference,
+    ) -> Result<(), Failure> {
         *self.uses.lock().await += 1;
         let wanted = name.clone();
         let stored = self.blocking(move |engine| Ok(engine.images().store()?.find(&wanted)?));
@@ -30,7 +36,7 @@ impl Distribution {
             return Ok(());
         }
         let found = retry(image, || self.resolve(image)).await?;
-        self.fetch(&found).await?;
+        self.fetch(party, &found).await?;
         if name.to_string() == found.id {
             return Ok(());
         }
@@ -57,13 +63,13 @@ impl Distribution {
     }
 
     /// Downloads the blobs of an image that this node lacks, and unpacks it.
-    pub(super) async fn fetch(&self, image: &ClusterImage) -> Result<(), Failure> {
-        retry(&image.id, || self.fetch_once(image)).await?;
+    pub(super) async fn fetch(&self, party: &Party, image: &ClusterImage) -> Result<(), Failure> {
+        retry(&image.id, || self.fetch_once(party, image)).await?;
         self.changed.notify_one();
         Ok(())
     }
 
-    async fn fetch_once(&self, image: &ClusterImage) -> Result<(), DownloadError> {
+    async fn fetch_once(&self, party: &Party, image: &ClusterImage) -> Result<(), DownloadError> {
         let parse = |digest: &str| {
             let digest = digest.parse::<Digest>();
             digest.map_err(|error| not_fetched(&image.id, &error.to_string()))
@@ -73,7 +79,8 @@ impl Distribution {
         for blob in &image.blobs {
             blobs.push((parse(&blob.digest)?, blob.size));
         }
-        let _alone = self.fetching.lock().await;
+        let _turn = self.parties.of(party.clone()).lock_owned().await;
+        let _alone = self.fetching.of(manifest.to_string()).lock_owned().await;
         let purpose = format!("download of {}", image.id);
         let leased = blobs.clone();
         let lease = self.blocking(move |engine| {

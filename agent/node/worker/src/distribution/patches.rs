@@ -8,6 +8,7 @@ use std::time::Duration;
 use api::v1::blobs_client::BlobsClient;
 use api::v1::{BlobName, GetBlobRequest};
 use engine::{Digest, Engine};
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -32,7 +33,7 @@ pub(super) struct ReceivedPatch {
 impl Distribution {
     /// Returns a patch for another node, which may have both blobs.
     pub(super) async fn patch(&self, base: Digest, blob: Digest) -> Result<Arc<File>, Status> {
-        let alone = self.patching.clone().lock_owned().await;
+        let alone = self.turn_to_patch().await?;
         if let Some(patch) = self.patches.find(&base, &blob) {
             return Ok(patch);
         }
@@ -105,7 +106,7 @@ impl Distribution {
         let Some(ingest) = self.ingest(digest, size).await? else {
             return Ok(());
         };
-        let alone = self.patching.clone().lock_owned().await;
+        let alone = self.turn_to_patch().await?;
         self.blocking(move |engine| {
             let _alone = alone;
             let store = engine.images().store()?;
@@ -116,6 +117,12 @@ impl Distribution {
         tracing::info!(blob = %digest, size, bytes, "received a layer as a patch");
         offer.received(digest, bytes, size);
         Ok(())
+    }
+
+    /// Waits for other patches, but not for long: their layers may have any size.
+    async fn turn_to_patch(&self) -> Result<OwnedMutexGuard<()>, Status> {
+        let turn = timeout(STALL_TIMEOUT, self.patching.clone().lock_owned()).await;
+        turn.map_err(|_| Status::failed_precondition("the node is busy with another patch"))
     }
 
     /// Returns the patch for a blob of `size` bytes, and its own size.

@@ -14,6 +14,7 @@ use tonic::transport::Channel;
 
 use super::patch_cache::PatchCache;
 use crate::failure::Failure;
+use crate::turns::{Locks, Party};
 
 /// Opens a channel to the image port of another node.
 pub type Dial = Arc<dyn Fn(&DownloadSource) -> Result<Channel, Status> + Send + Sync>;
@@ -25,9 +26,11 @@ pub struct Distribution {
     /// The link of the latest session.
     pub(super) link: watch::Sender<Option<Link>>,
     offers: Mutex<Vec<Weak<SharedBlobs>>>,
-    /// Held while an image of the cluster is fetched, so that tasks and rollouts that need the same
-    /// image don't unpack it twice.
-    pub(super) fetching: tokio::sync::Mutex<()>,
+    /// Lets each party fetch one image of the cluster at a time.
+    pub(super) parties: Locks<Party>,
+    /// Held while the image with this manifest is fetched, so that tasks and rollouts that need the
+    /// same image don't unpack it twice.
+    pub(super) fetching: Locks<String>,
     /// Counts the tasks and pushes that have needed an image. An order to remove images is void if
     /// it has grown since they were listed.
     pub(super) uses: tokio::sync::Mutex<u64>,
@@ -119,7 +122,8 @@ impl Distribution {
             engine,
             link: watch::Sender::new(None),
             offers: Mutex::default(),
-            fetching: tokio::sync::Mutex::default(),
+            parties: Locks::default(),
+            fetching: Locks::default(),
             uses: tokio::sync::Mutex::default(),
             changed: Notify::new(),
             patches: PatchCache::default(),

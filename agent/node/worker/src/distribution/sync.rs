@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use tonic::Status;
 
 use super::state::{Distribution, store_failed};
+use crate::turns::Party;
 
 /// How often the images are listed although nothing has happened, because a person may have removed
 /// one.
@@ -72,7 +73,7 @@ impl Distribution {
     /// Fetches before it removes, because the new image may share layers with an old one.
     async fn carry_out(&self, uses: u64, work: SyncImagesReply, failures: &mut Failures) {
         if let Some(image) = work.fetch {
-            if let Err(failure) = self.fetch(&image).await {
+            if let Err(failure) = self.fetch(&Party::Node, &image).await {
                 tracing::warn!(%failure, "can't fetch an image of the cluster");
                 failures.insert(image.id, failure.to_string());
             }

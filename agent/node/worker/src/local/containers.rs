@@ -7,12 +7,13 @@ use engine::TASK_LABEL;
 use spec::network::NetworkAttach;
 
 use super::observe::observed;
-use super::run_spec::{run_spec, with_template_values};
+use super::run_spec::{SERVICE_ID_LABEL, run_spec, with_template_values};
 use super::{Inner, data};
 use crate::assigned_task::AssignedTask;
 use crate::executor::Container;
 use crate::failure::{Failure, absent};
 use crate::step::Observed;
+use crate::turns::Party;
 
 impl Inner {
     pub(super) fn tasks(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
@@ -74,9 +75,14 @@ impl Inner {
     pub(super) fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
         let mut result = BTreeMap::new();
         for found in self.engine.containers().list(true)? {
-            let Some(task) = found.record.spec.container.labels.get(TASK_LABEL) else {
+            let labels = &found.record.spec.container.labels;
+            let Some(task) = labels.get(TASK_LABEL) else {
                 continue;
             };
+            let service_id = labels.get(SERVICE_ID_LABEL).map_or("", String::as_str);
+            let party = Party::of_container(labels, service_id);
+            self.parties().insert(task.clone(), party);
+
             let networks = found.record.spec.networks.iter();
             let names = networks.filter_map(|attach| match attach {
                 NetworkAttach::Network(endpoint) => Some(endpoint.network.as_str()),

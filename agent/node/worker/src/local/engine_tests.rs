@@ -5,8 +5,10 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use engine::Config;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use model::{Health, MountKind, MountSpec, NetworkAttachment, RegistryAuth, Revision};
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -287,9 +289,7 @@ async fn another_executor_finds_what_one_has_left() {
     let second = bench.open();
     assert_eq!(second.find().await.unwrap()["t1"].observed, live.observed);
     let (end, killed) = tokio::join!(second.next(&id, &live.observed), async {
-        second
-            .stop(&id, Some(std::time::Duration::ZERO), &|_, _| false)
-            .await
+        second.stop(&id, Some(Duration::ZERO), &|_, _| false).await
     });
     assert_eq!(end.unwrap().observed, killed.unwrap().observed);
     second.remove("t1", Some(&id)).await.unwrap();
@@ -417,4 +417,90 @@ async fn networks_are_there_as_long_as_a_task_needs_them() {
     assigned.networks = vec![without.into()];
     let refused = networks.ensure(engine, &assigned).unwrap_err().to_string();
     assert!(refused.contains("addresses for this node"), "{refused}");
+}
+
+fn put_in_stack(revision: &mut Revision, stack: &str) {
+    revision.task.container.labels = model::StackSpec::labels(stack);
+}
+
+/// Fails unless `other` ends while all of `stuck` still wait.
+async fn overtakes<F: Future>(other: impl Future<Output = ()>, stuck: &mut FuturesUnordered<F>) {
+    let later = async {
+        // The others must have taken their turns first.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        tokio::time::timeout(testkit::wait::timeout(), other).await
+    };
+    tokio::select! {
+        _ = stuck.next() => panic!("the work of the first stack has ended first"),
+        ended = later => ended.expect("the second stack waits for the first"),
+    }
+}
+
+#[tokio::test]
+async fn a_stack_with_a_silent_registry_holds_up_no_pull_of_another() {
+    let Some(bench) = Bench::new() else { return };
+    let executor = bench.open();
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = silent.local_addr().unwrap();
+    let images = (0..8).map(|number| format!("{address}/app:{number}"));
+    // The last one waits for a turn, and must not keep others from its image meanwhile.
+    let slow: Vec<AssignedTask> = images
+        .chain([bench.image.clone()])
+        .map(|image| {
+            bench.assigned_task("slow", "true", &|revision| {
+                put_in_stack(revision, "slow");
+                revision.task.container.image.clone_from(&image);
+                revision.task.container.pull = "always".to_owned();
+            })
+        })
+        .collect();
+    let other = bench.assigned_task("other", "true", &|revision| put_in_stack(revision, "other"));
+
+    let mut stuck = slow.iter().map(|task| executor.pull(task)).collect();
+    overtakes(async { executor.pull(&other).await.unwrap() }, &mut stuck).await;
+}
+
+#[tokio::test]
+async fn a_stack_whose_start_is_stuck_holds_up_no_task_of_another() {
+    let Some(bench) = Bench::new() else { return };
+    let executor = bench.open();
+    let with_writable_files = |stack: &str| {
+        let volumes = executor.0.engine.volumes();
+        volumes
+            .ensure_with_files(stack, &Default::default(), None, |_| Ok(()))
+            .unwrap();
+        bench.assigned_task(stack, "true", &|revision| {
+            put_in_stack(revision, stack);
+            revision.task.container.mounts.push(MountSpec {
+                kind: MountKind::Volume.into(),
+                source: stack.to_owned(),
+                target: "/conf".to_owned(),
+                files: Some(model::ProjectFiles {
+                    path: "./conf".to_owned(),
+                    subpath: None,
+                    content: Some(Default::default()),
+                }),
+                ..MountSpec::default()
+            });
+        })
+    };
+    let slow = with_writable_files("slow");
+    let other = with_writable_files("other");
+    executor.pull(&slow).await.unwrap();
+    let id = executor.prepare(&slow).await.unwrap().id;
+
+    // A start takes this lock when it has its thread and the files of its volumes.
+    let directory = bench.dir.path().join("data/containers").join(&id);
+    let lock = sys::lock::Lock::wait(std::fs::File::open(directory).unwrap()).unwrap();
+    let mut stuck = (0..10).map(|_| executor.start(&slow, &id)).collect();
+    let life = async {
+        let id = executor.prepare(&other).await.unwrap().id;
+        executor.start(&other, &id).await.unwrap();
+        executor.remove("other", Some(&id)).await.unwrap();
+    };
+    overtakes(life, &mut stuck).await;
+
+    drop(lock);
+    stuck.count().await;
+    executor.remove("slow", Some(&id)).await.unwrap();
 }

@@ -27,6 +27,7 @@ mod run_spec;
 mod run_spec_tests;
 mod stop;
 mod streams;
+mod threads;
 mod tunnel;
 mod watch;
 mod writable_files;
@@ -55,6 +56,7 @@ use crate::fabric::DesiredNetworkState;
 use crate::failure::{Failure, absent};
 use crate::history_reader::HistoryReader;
 use crate::step::Observed;
+use crate::turns::{Party, Turns};
 use crate::volumes::Volumes;
 use memory_files::MemoryFiles;
 use network_changes::NetworkChanges;
@@ -74,7 +76,8 @@ pub use network_changes::AddressChanges;
 pub use node_info::NodeInfo;
 pub use tunnel::Tunnel;
 
-/// How many containers are made, started or removed at once.
+/// How many containers of one stack are made, started or removed at once, and how many threads
+/// program the network.
 const AT_ONCE: usize = 8;
 
 /// The executor that runs containers with the engine.
@@ -93,7 +96,8 @@ struct Inner {
     pulls: Arc<Pulls>,
     volumes: Arc<Volumes>,
     health_files: SharedWatcher,
-    permits: Semaphore,
+    turns: Turns,
+    programming: Semaphore,
     programmer: Arc<NetworkProgrammer>,
     tunnel: Tunnel,
     proxy: Proxy,
@@ -102,6 +106,8 @@ struct Inner {
     network_changes: NetworkChanges,
     /// The task of each container that was made or found.
     tasks: Mutex<BTreeMap<String, String>>,
+    /// The party of each task that was prepared or found.
+    parties: Mutex<BTreeMap<String, Party>>,
     /// Containers that were told to end.
     stopping: Mutex<BTreeSet<String>>,
 }
@@ -146,6 +152,7 @@ impl EngineExecutor {
             proxy: Proxy::new(engine.launcher(), ingress, engine.sites().ingress_socket()),
             network_changes: NetworkChanges::default(),
             tasks: Mutex::default(),
+            parties: Mutex::default(),
             stopping: Mutex::default(),
             volumes: Arc::new(Volumes::new(engine.clone(), pulls.clone())),
             pulls,
@@ -157,38 +164,9 @@ impl EngineExecutor {
             streams: WaitingStreams::default(),
             networks: Networks::default(),
             health_files: SharedWatcher::default(),
-            permits: Semaphore::new(AT_ONCE),
+            turns: Turns::new(AT_ONCE),
+            programming: Semaphore::new(AT_ONCE),
         })))
-    }
-
-    /// Queues and runs blocking work.
-    async fn blocking<T: Send + 'static>(
-        &self,
-        what: &'static str,
-        action: impl FnOnce(&Inner) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, Failure> {
-        let inner = self.0.clone();
-        let interrupted = |_| Failure::Interrupted(what);
-        let _guard = self
-            .0
-            .permits
-            .acquire()
-            .await
-            .map_err(|_| Failure::Interrupted(what))?;
-        tokio::task::spawn_blocking(move || action(&inner))
-            .await
-            .map_err(interrupted)?
-    }
-
-    /// Programs kernel or resolver, or reads from them. Doesn't wait for containers that are made.
-    async fn with_programmer<T: Send + 'static>(
-        &self,
-        what: &'static str,
-        action: impl FnOnce(&NetworkProgrammer) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, Failure> {
-        let programmer = self.0.programmer.clone();
-        let done = tokio::task::spawn_blocking(move || action(&programmer)).await;
-        done.map_err(|_| Failure::Interrupted(what))?
     }
 
     /// Reports the proxy's problems, usually a port that another process holds. The proxy's own
@@ -222,7 +200,9 @@ impl EngineExecutor {
             let process = absent(inner.engine.containers().process(&id))?.flatten();
             Ok(process.map(|process| (process, health::path(&inner.engine, &id))))
         };
-        let found = self.blocking("watching a container", look).await?;
+        let found = self
+            .for_container(container, "watching a container", look)
+            .await?;
         found
             .map(|(process, path)| Ok((Process::of(process)?, path)))
             .transpose()
@@ -232,7 +212,8 @@ impl EngineExecutor {
 #[tonic::async_trait]
 impl Executor for EngineExecutor {
     async fn find(&self) -> Result<BTreeMap<String, Container>, Failure> {
-        self.blocking("looking for containers", Inner::find).await
+        self.blocking(Party::Node, "looking for containers", Inner::find)
+            .await
     }
 
     fn is_shutting_down(&self) -> bool {
@@ -262,13 +243,14 @@ impl Executor for EngineExecutor {
     async fn pull(&self, assigned: &AssignedTask) -> Result<(), Failure> {
         let container = &assigned.revision.task.container;
         let policy = container.pull_policy().map_err(engine::Error::from)?;
-        self.0.pulls.pull(container, policy).await?;
+        let party = Party::of(assigned);
+        self.0.pulls.pull(&party, container, policy).await?;
         let for_volumes = writable_files::needed_images(&self.0.engine, assigned)?;
         for image in project_files::needed_images(assigned)
             .into_iter()
             .chain(for_volumes)
         {
-            self.0.pulls.pull_files(image).await?;
+            self.0.pulls.pull_files(&party, image).await?;
         }
         Ok(())
     }
@@ -277,16 +259,20 @@ impl Executor for EngineExecutor {
         &self,
         request: CompareFilesRequest,
     ) -> Result<CompareFilesReply, Failure> {
+        let party = Party::Stack(request.stack.clone());
         if let Some(image) = writable_files::image_to_compare(&self.0.engine, &request)?
-            && let Err(failure) = self.0.pulls.pull_files(image).await
+            && let Err(failure) = self.0.pulls.pull_files(&party, image).await
         {
             tracing::debug!(%failure, "files are compared by their seals alone");
         }
         let compare = move |inner: &Inner| writable_files::compare(&inner.engine, &request);
-        self.blocking("comparing files", compare).await
+        self.blocking(party, "comparing files", compare).await
     }
 
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure> {
+        let party = Party::of(assigned);
+        let task = assigned.task.id.clone();
+        self.0.parties().insert(task, party.clone());
         let own = assigned.clone();
         let make = move |inner: &Inner| {
             let made = inner.make(&own)?;
@@ -294,7 +280,7 @@ impl Executor for EngineExecutor {
             inner.tasks().insert(made.id.clone(), task);
             Ok(made)
         };
-        self.blocking("making a container", make).await
+        self.blocking(party, "making a container", make).await
     }
 
     async fn start(&self, assigned: &AssignedTask, container: &str) -> Result<Container, Failure> {
@@ -303,9 +289,10 @@ impl Executor for EngineExecutor {
         if !assigned.task.writes.is_empty() {
             self.0.volumes.report_at_once();
         }
+        let party = Party::of(assigned);
         // A volume may have got older files since the container was created.
         for image in writable_files::needed_images(&self.0.engine, assigned)? {
-            self.0.pulls.pull_files(image).await?;
+            self.0.pulls.pull_files(&party, image).await?;
         }
         if assigned.needs_lease() {
             self.0.volumes.acquire_lease(&assigned.task.id).await?;
@@ -317,19 +304,19 @@ impl Executor for EngineExecutor {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
-            let turn = inner.writable_files.update(&inner.engine, &assigned)?;
+            let guards = inner.writable_files.update(&inner.engine, &assigned)?;
             let started = inner
                 .engine
                 .containers()
                 .start(&id, run_spec::stdio(&assigned))?;
-            drop(turn);
+            drop(guards);
 
             for warning in started.warnings {
                 tracing::warn!(task = assigned.task.id, warning, "a task was started");
             }
             Ok((inner.settled(observed(&started.container))?, started.attach))
         };
-        let (started, attached) = self.blocking("starting a container", start).await?;
+        let (started, attached) = self.blocking(party, "starting a container", start).await?;
         if let Some(client) = attached {
             let streams = Streams::new(client, has_terminal);
             self.keep_streams(
@@ -349,7 +336,9 @@ impl Executor for EngineExecutor {
             let health = place.and_then(|path| self.0.health_files.replacements_of(&path).ok());
             let id = container.to_owned();
             let look = move |inner: &Inner| inner.look(&id);
-            let now = self.blocking("watching a container", look).await?;
+            let now = self
+                .for_container(container, "watching a container", look)
+                .await?;
             if now.observed != *before {
                 return Ok(now);
             }
@@ -395,10 +384,12 @@ impl Executor for EngineExecutor {
             let found = absent(inner.engine.containers().get(&id))?;
             Ok(found.map(|found| found.traffic_with(waited, |_| is_site)))
         };
-        self.blocking("counting connections", count).await
+        self.for_container(container, "counting connections", count)
+            .await
     }
 
     async fn remove(&self, task: &str, container: Option<&str>) -> Result<(), Failure> {
+        let party = self.0.party_of(task);
         let task = task.to_owned();
         let container = container.map(str::to_owned);
         let remove = move |inner: &Inner| {
@@ -411,9 +402,10 @@ impl Executor for EngineExecutor {
             inner.volumes.drop_lease(&task)?;
             inner.files.remove(&task)?;
             inner.copies.retain(|other| other != task)?;
+            inner.parties().remove(&task);
             inner.networks.release(&inner.engine, &task)
         };
-        self.blocking("removing a container", remove).await
+        self.blocking(party, "removing a container", remove).await
     }
 
     async fn usage(&self, containers: Vec<String>) -> BTreeMap<String, Reading> {
@@ -425,18 +417,22 @@ impl Executor for EngineExecutor {
             });
             Ok(measured.collect())
         };
-        let measured = self.blocking("measuring containers", measure).await;
-        measured.unwrap_or_default()
+        let measured = self.blocking(Party::Node, "measuring containers", measure);
+        measured.await.unwrap_or_default()
     }
 
     async fn sockets(&self, container: String) -> Option<api::v1::TaskSockets> {
         let read = move |inner: &Inner| Ok(crate::sockets::read(&inner.engine, &container));
-        self.blocking("reading sockets", read).await.ok()?
+        // The measurements of all tasks wait for it, so it must not wait for the task's stack.
+        let sockets = self.blocking(Party::Node, "reading sockets", read);
+        sockets.await.ok()?
     }
 
     async fn listening(&self, container: String) -> Option<model::Listening> {
-        let read = move |inner: &Inner| Ok(inner.engine.containers().get(&container)?.open_ports());
-        let ports = self.blocking("reading sockets", read).await.ok()??;
+        let id = container.clone();
+        let read = move |inner: &Inner| Ok(inner.engine.containers().get(&id)?.open_ports());
+        let ports = self.for_container(&container, "reading sockets", read);
+        let ports = ports.await.ok()??;
         Some(model::Listening::new(&ports.tcp, &ports.udp))
     }
 
@@ -471,7 +467,9 @@ impl Executor for EngineExecutor {
         let id = container.to_owned();
         let own = spec.clone();
         let command = move |inner: &Inner| exec::command(&inner.engine, &id, &own);
-        let command = self.blocking("starting a process", command).await?;
+        let command = self
+            .for_container(container, "starting a process", command)
+            .await?;
         let terminal = spec.tty.then(|| spec.size.unwrap_or_default());
         exec::run(command, terminal, spec.stdin || spec.tty, input, output).await
     }

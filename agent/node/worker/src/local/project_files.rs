@@ -10,7 +10,6 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::Engine;
 use model::{MountKind, ProjectFiles};
@@ -19,6 +18,7 @@ use sys::files::{create_private_directory, names, remove_tree};
 
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
+use crate::turns::Locks;
 
 const CONTENT: &str = "content";
 const USERS: &str = "users";
@@ -27,14 +27,15 @@ const USERS: &str = "users";
 #[derive(Debug)]
 pub(super) struct FileCopies {
     root: PathBuf,
-    changing: Mutex<()>,
+    /// The lock of each copy, by the ID of its image.
+    changing: Locks<String>,
 }
 
 impl FileCopies {
     pub(super) fn at(root: PathBuf) -> Self {
         FileCopies {
             root,
-            changing: Mutex::default(),
+            changing: Locks::default(),
         }
     }
 
@@ -63,11 +64,18 @@ impl FileCopies {
 
     /// Forgets the tasks that `keep` rejects, and removes the copies that no task needs.
     pub(super) fn retain(&self, keep: impl Fn(&str) -> bool) -> Result<(), Failure> {
-        let _changing = self.change();
         let sweep = || -> io::Result<()> {
             for id in names(&self.root)? {
-                let directory = self.root.join(id);
+                let directory = self.root.join(&id);
                 let users = directory.join(USERS);
+                let lock = self.changing.of(id);
+                let _changing = match lock.try_lock() {
+                    Ok(guard) => guard,
+                    // Another task's copy is being made or removed, which may take long.
+                    Err(_) if names(&users)?.iter().all(|task| keep(task)) => continue,
+                    Err(_) => lock.blocking_lock(),
+                };
+
                 for task in names(&users)?.iter().filter(|task| !keep(task)) {
                     fs::remove_file(users.join(task))?;
                 }
@@ -90,11 +98,12 @@ impl FileCopies {
     fn copy(&self, engine: &Engine, task: &str, files: &ProjectFiles) -> Result<PathBuf, Failure> {
         let invalid = || Failure::Invalid(format!("the files of {} are damaged", files.path));
         let image = files.image().ok_or_else(invalid)?;
-        let directory = self.root.join(engine.images().get(image)?.id.hex());
+        let id = engine.images().get(image)?.id.hex();
+        let directory = self.root.join(&id);
         let content = directory.join(CONTENT);
         let failed = || Failure::io("copy files to", directory.display());
 
-        let _changing = self.change();
+        let _changing = self.changing.of(id).blocking_lock_owned();
         add_user(&directory.join(USERS), task).map_err(failed())?;
         if !content.try_exists().map_err(failed())? {
             let draft = directory.join("draft");
@@ -119,10 +128,6 @@ impl FileCopies {
             Err(invalid())
         }
     }
-
-    fn change(&self) -> MutexGuard<'_, ()> {
-        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 fn add_user(users: &Path, task: &str) -> io::Result<()> {
@@ -138,4 +143,22 @@ pub(super) fn needed_images(assigned: &AssignedTask) -> Vec<String> {
         .filter(|mount| mount.kind() == MountKind::Files)
         .filter_map(|mount| Some(mount.files.as_ref()?.image()?.to_owned()))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removal_does_not_wait_for_the_copy_of_another_task() {
+        let root = tempfile::tempdir().unwrap();
+        let copies = FileCopies::at(root.path().to_owned());
+        for (image, task) in [("large", "slow"), ("small", "ended")] {
+            add_user(&root.path().join(image).join(USERS), task).unwrap();
+        }
+
+        let _copying = copies.changing.of("large".to_owned()).blocking_lock_owned();
+        copies.retain(|task| task != "ended").unwrap();
+        assert_eq!(names(root.path()).unwrap(), ["large"]);
+    }
 }

@@ -1,7 +1,6 @@
 //! Gets the images of tasks, from other nodes or with a service's registry credentials. Pulls of
 //! one image run in turn, so later ones find it present.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -10,13 +9,14 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use engine::{CredentialSource, Credentials, Engine, ErrorKind, Progress, PullEvent, Reference};
 use model::{ContainerSpec, RegistryAuth};
 use spec::mode::PullPolicy;
-use tokio::sync::{Mutex, Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use crate::distribution::Distribution;
 use crate::executor::PullCounters;
 use crate::failure::Failure;
+use crate::turns::{Locks, Party, Turns};
 
-/// How many images are pulled at once.
+/// How many images of one stack are pulled at once.
 const AT_ONCE: usize = 3;
 
 /// The pulls of this node.
@@ -24,8 +24,11 @@ const AT_ONCE: usize = 3;
 pub(crate) struct Pulls {
     engine: Arc<Engine>,
     distribution: Arc<Distribution>,
-    permits: Semaphore,
-    images: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
+    turns: Turns,
+    /// Lets only one task of a party wait for a turn to pull an image.
+    requests: Locks<(Party, String)>,
+    /// Held while an image is pulled. A party that waits for a turn doesn't hold it.
+    images: Locks<String>,
     counted: std::sync::Mutex<PullCounters>,
 }
 
@@ -34,8 +37,9 @@ impl Pulls {
         Pulls {
             distribution: Arc::new(Distribution::new(engine.clone())),
             engine,
-            permits: Semaphore::new(AT_ONCE),
-            images: Mutex::default(),
+            turns: Turns::new(AT_ONCE),
+            requests: Locks::default(),
+            images: Locks::default(),
             counted: std::sync::Mutex::default(),
         }
     }
@@ -62,61 +66,64 @@ impl Pulls {
     /// Ensures that a container's image is here.
     pub(crate) async fn pull(
         &self,
+        party: &Party,
         container: &ContainerSpec,
         policy: PullPolicy,
     ) -> Result<(), Failure> {
-        let one = {
-            let mut images = self.images.lock().await;
-            images.retain(|_, permit| Arc::strong_count(permit) > 1);
-            images.entry(container.image.clone()).or_default().clone()
-        };
-        let _alone = one.lock().await;
-        self.pull_alone(container, policy).await
+        let image = &container.image;
+        let request = self.requests.of((party.clone(), image.clone()));
+        let _request = request.lock().await;
+        if let Ok(name) = image.parse::<Reference>()
+            && name.is_in_cluster()
+            && policy != PullPolicy::Never
+        {
+            return self.distribution.fetch_for_task(party, image, name).await;
+        }
+        if !self.must_pull(image, policy).await? {
+            return Ok(());
+        }
+
+        let _turn = self.turns.take(party.clone()).await;
+        let _alone = self.images.of(image.clone()).lock_owned().await;
+        // Another party may have pulled it meanwhile.
+        if self.must_pull(image, policy).await? {
+            self.pull_alone(container).await?;
+        }
+        Ok(())
     }
 
     /// Ensures that an image with the files of a project is here.
-    pub(crate) async fn pull_files(&self, image: String) -> Result<(), Failure> {
+    pub(crate) async fn pull_files(&self, party: &Party, image: String) -> Result<(), Failure> {
         let carrier = ContainerSpec {
             image,
             ..ContainerSpec::default()
         };
-        self.pull(&carrier, PullPolicy::Missing).await
+        self.pull(party, &carrier, PullPolicy::Missing).await
     }
 
-    async fn pull_alone(
-        &self,
-        container: &ContainerSpec,
-        policy: PullPolicy,
-    ) -> Result<(), Failure> {
-        let interrupted = || Failure::Interrupted("pulling an image");
+    async fn must_pull(&self, image: &str, policy: PullPolicy) -> Result<bool, Failure> {
+        if policy == PullPolicy::Always {
+            return Ok(true);
+        }
         let engine = self.engine.clone();
-        if let Ok(name) = container.image.parse::<Reference>()
-            && name.is_in_cluster()
-            && policy != PullPolicy::Never
-        {
-            return self
-                .distribution
-                .fetch_for_task(&container.image, name)
-                .await;
-        }
-        if policy != PullPolicy::Always {
-            let engine = engine.clone();
-            let image = container.image.clone();
-            let found = tokio::task::spawn_blocking(move || engine.images().find_for_task(&image))
-                .await
-                .map_err(|_| interrupted())?;
-            match found {
-                Err(error)
-                    if error.kind() == ErrorKind::NotFound && policy == PullPolicy::Missing => {}
-                other => return Ok(other?),
+        let image = image.to_owned();
+        let found = tokio::task::spawn_blocking(move || engine.images().find_for_task(&image));
+        match found.await.map_err(|_| interrupted())? {
+            Ok(()) => Ok(false),
+            Err(error) if error.kind() == ErrorKind::NotFound && policy == PullPolicy::Missing => {
+                Ok(true)
             }
+            Err(error) => Err(error.into()),
         }
+    }
+
+    async fn pull_alone(&self, container: &ContainerSpec) -> Result<(), Failure> {
+        let engine = self.engine.clone();
         let credentials = container
             .registry_auth
             .as_ref()
             .map(credentials)
             .transpose()?;
-        let _guard = self.permits.acquire().await.map_err(|_| interrupted())?;
         let image = container.image.clone();
         let peers = self.distribution.peers(&image);
         let (wanted, _while_awaited) = oneshot::channel();
@@ -143,6 +150,10 @@ impl Pulls {
             pulled => Ok(pulled?),
         }
     }
+}
+
+fn interrupted() -> Failure {
+    Failure::Interrupted("pulling an image")
 }
 
 /// Cancels a pull when the receiver is dropped.

@@ -38,7 +38,8 @@ impl EngineExecutor {
             inner.forget_files(&id)?;
             inner.look(&id)
         };
-        self.blocking("waiting for a container", wait).await
+        self.for_container(container, "waiting for a container", wait)
+            .await
     }
 
     /// Carries out [`Executor::stop`] for a container that runs.
@@ -65,7 +66,9 @@ impl EngineExecutor {
             }
             Ok(Some((Arc::new(found), program)))
         };
-        let Some((found, mut program)) = self.blocking("stopping a container", signal).await?
+        let Some((found, mut program)) = self
+            .for_container(container, "stopping a container", signal)
+            .await?
         else {
             return Ok(());
         };
@@ -90,7 +93,9 @@ impl EngineExecutor {
                 }
                 Ok((handler, handles_signal))
             };
-            (handler, program.handles_signal) = self.blocking("stopping a container", look).await?;
+            (handler, program.handles_signal) = self
+                .for_container(container, "stopping a container", look)
+                .await?;
         }
 
         while may_go_on(waited, program) {
@@ -102,7 +107,8 @@ impl EngineExecutor {
 
         let id = container.to_owned();
         let kill = move |inner: &Inner| ended_is_fine(inner.engine.containers().kill(&id, None));
-        self.blocking("killing a container", kill).await
+        self.for_container(container, "killing a container", kill)
+            .await
     }
 }
 

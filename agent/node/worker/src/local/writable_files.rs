@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use api::v1::{CompareFilesReply, CompareFilesRequest};
 use engine::Engine;
@@ -18,9 +17,11 @@ use spec::merge::FilesVersion;
 use spec::mount::MountSource;
 use spec::volume::VolumeSpec;
 use sys::root::{Links, OFlag, Root};
+use tokio::sync::OwnedMutexGuard;
 
 use crate::assigned_task::AssignedTask;
 use crate::failure::{Failure, absent};
+use crate::turns::Locks;
 
 /// The label of a container that has its [`Versions`] as JSON.
 const LABEL: &str = "mini.files.versions";
@@ -28,9 +29,9 @@ const LABEL: &str = "mini.files.versions";
 /// The files of a task, by the names of their volumes.
 type Versions = BTreeMap<String, FilesVersion>;
 
-/// Lets the tasks of this node take turns to change the files in volumes.
+/// Lets the tasks of a volume take turns to change the files in it.
 #[derive(Debug, Default)]
-pub(super) struct WritableFiles(Mutex<()>);
+pub(super) struct WritableFiles(Locks<String>);
 
 impl WritableFiles {
     /// Creates the volumes with the files of a task, and points its container to them.
@@ -72,7 +73,7 @@ impl WritableFiles {
                 && let Some(volume) = absent(engine.volumes().get(name))?
                 && !has_entry(&volume.path, part)?
             {
-                let _guard = self.turn();
+                let _guard = self.lock(name);
                 update(engine, name, version)?;
             }
             let volume = ensure(engine, name, &spec, subpath, version)?;
@@ -93,13 +94,14 @@ impl WritableFiles {
         &self,
         engine: &Engine,
         assigned: &AssignedTask,
-    ) -> Result<Option<MutexGuard<'_, ()>>, Failure> {
+    ) -> Result<Vec<OwnedMutexGuard<()>>, Failure> {
         let versions = versions_of(assigned);
-        let turn = (!versions.is_empty()).then(|| self.turn());
+        // All tasks lock their volumes in the order of the names, so none waits in a circle.
+        let guards = versions.keys().map(|name| self.lock(name)).collect();
         for (name, version) in &versions {
             update(engine, name, version)?;
         }
-        Ok(turn)
+        Ok(guards)
     }
 
     /// Gives the running tasks their files back, if a container that has ended had replaced them.
@@ -108,7 +110,7 @@ impl WritableFiles {
             return Ok(());
         };
         for (name, version) in labelled_versions(&ended)? {
-            let _guard = self.turn();
+            let _guard = self.lock(&name);
             let mut running = engine.containers().list(false)?;
             running.retain(|other| other.record.spec.of_cluster && other.id() != ended.id());
             running.sort_by_key(|other| other.state.started_at);
@@ -129,8 +131,8 @@ impl WritableFiles {
         Ok(())
     }
 
-    fn turn(&self) -> MutexGuard<'_, ()> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self, volume: &str) -> OwnedMutexGuard<()> {
+        self.0.of(volume.to_owned()).blocking_lock_owned()
     }
 }
 

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::state::Volumes;
 use crate::distribution::lock;
 use crate::failure::Failure;
+use crate::turns::Party;
 
 /// How often to look whether an image is still here, and to repeat a pull that has failed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -27,7 +28,8 @@ impl Volumes {
             else {
                 return;
             };
-            let pulled = self.pull_if_missing(&order.container).await;
+            let party = Party::VolumeJob(volume_id.clone());
+            let pulled = self.pull_if_missing(&party, &order.container).await;
             let key = (volume_id.clone(), image.clone());
             match pulled {
                 Ok(()) => lock(&self.news).image_errors.remove(&key),
@@ -40,11 +42,15 @@ impl Volumes {
         }
     }
 
-    async fn pull_if_missing(&self, container: &ContainerSpec) -> Result<(), Failure> {
+    async fn pull_if_missing(
+        &self,
+        party: &Party,
+        container: &ContainerSpec,
+    ) -> Result<(), Failure> {
         let policy = match container.pull_policy().map_err(engine::Error::from)? {
             PullPolicy::Never => PullPolicy::Never,
             PullPolicy::Missing | PullPolicy::Always => PullPolicy::Missing,
         };
-        self.pulls.pull(container, policy).await
+        self.pulls.pull(party, container, policy).await
     }
 }

@@ -17,6 +17,7 @@ use super::state::{Volumes, local};
 use super::transfer::Outgoing;
 use crate::distribution::lock;
 use crate::failure::Failure;
+use crate::turns::Party;
 
 /// How often a move tries to reach its target while the tasks still run.
 const ATTEMPTS: u32 = 6;
@@ -131,13 +132,10 @@ impl Volumes {
     }
 
     async fn work_here(&self, order: StepOrder) -> Result<StepReport, Failure> {
+        let party = Party::VolumeJob(order.operation.clone());
         for container in &order.containers {
-            self.pulls
-                .pull(
-                    container,
-                    container.pull_policy().map_err(engine::Error::from)?,
-                )
-                .await?;
+            let policy = container.pull_policy().map_err(engine::Error::from)?;
+            self.pulls.pull(&party, container, policy).await?;
         }
         if order.request.uses_backups() && order.phase() == OperationPhase::Prepare {
             return self.use_backups(order).await;
