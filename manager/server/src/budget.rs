@@ -19,6 +19,9 @@ const RECEIVING_BYTES: usize = api::MAX_MESSAGE_BYTES + (8 << 20);
 /// How many questions of a key are answered at once.
 const QUESTIONS: usize = 4;
 
+/// How many images of a key are received at once. Each has a thread for as long as it takes.
+const UPLOADS: usize = 4;
+
 /// A key may make this many deployments in a row, and then one in each interval. Every one of them
 /// adds to the log of all managers, and can replace all tasks of its stack.
 const DEPLOYMENT_BURST: u32 = 5;
@@ -36,6 +39,7 @@ pub(crate) struct Budget {
     receiving: Arc<Semaphore>,
     deployments: Arc<Semaphore>,
     questions: Arc<Semaphore>,
+    uploads: Arc<Semaphore>,
     /// When it may make a whole burst of deployments again.
     rested: Mutex<Instant>,
 }
@@ -47,6 +51,8 @@ pub(crate) enum RequestClass {
     Deployment,
     /// Only reads the state.
     Question,
+    /// Pushes an image.
+    Upload,
 }
 
 impl Budgets {
@@ -63,6 +69,7 @@ impl Budgets {
             receiving: Arc::new(Semaphore::new(RECEIVING_BYTES)),
             deployments: Arc::new(Semaphore::new(1)),
             questions: Arc::new(Semaphore::new(QUESTIONS)),
+            uploads: Arc::new(Semaphore::new(UPLOADS)),
             rested: Mutex::new(Instant::now()),
         });
         all.insert(id.to_owned(), Arc::downgrade(&budget));
@@ -107,6 +114,7 @@ impl Budget {
         let queue = match work {
             RequestClass::Deployment => self.deployments.clone(),
             RequestClass::Question => self.questions.clone(),
+            RequestClass::Upload => self.uploads.clone(),
         };
         BudgetGuard {
             permit: queue.acquire_owned().await.ok(),
@@ -211,6 +219,20 @@ mod tests {
         assert!(stream("b").count(&largest).is_ok());
         first.count(&vec![0; api::MAX_MESSAGE_BYTES]).unwrap();
         assert!(stream("a").count(&largest).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn uploads_wait_only_for_other_uploads_of_their_key() {
+        let budgets = Budgets::default();
+        let turn =
+            |key, class| tokio::time::timeout(DEPLOYMENT_INTERVAL, budgets.of(key).turn(class));
+        let mut held = Vec::new();
+        for _ in 0..UPLOADS {
+            held.push(turn("a", RequestClass::Upload).await.unwrap());
+        }
+        assert!(turn("a", RequestClass::Upload).await.is_err());
+        assert!(turn("a", RequestClass::Question).await.is_ok());
+        assert!(turn("b", RequestClass::Upload).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]

@@ -62,8 +62,10 @@ pub use simulated::SimulatedDaemon;
 
 /// The exit code for a configuration error in systemd: a restart doesn't help.
 const LATER_VERSION: u8 = 78;
-/// The maximum of blocking threads; the worker uses about a dozen. Idle ones exit after a while.
-const BLOCKING: usize = 24;
+/// The maximum of blocking threads, which must never be reached: a push, a backup or a transfer
+/// keeps one for hours, and Raft needs them too. Each user has limits of its own. Idle ones exit
+/// after a while.
+const BLOCKING: usize = 1 << 16;
 const IDLE: Duration = Duration::from_secs(2);
 /// How long shutdown waits for blocking operations.
 const FINISH: Duration = Duration::from_millis(500);
@@ -79,13 +81,7 @@ pub fn main() -> ExitCode {
         return ExitCode::from(LATER_VERSION);
     }
     log_to_stderr(&options.log);
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .max_blocking_threads(BLOCKING)
-        .thread_keep_alive(IDLE)
-        .enable_all()
-        .build()
-    {
+    let runtime = match new_runtime() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&format!("start the runtime: {error}")),
     };
@@ -97,6 +93,15 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(reason) => fail(&reason),
     }
+}
+
+fn new_runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .max_blocking_threads(BLOCKING)
+        .thread_keep_alive(IDLE)
+        .enable_all()
+        .build()
 }
 
 fn fail(reason: &dyn std::fmt::Display) -> ExitCode {
@@ -148,4 +153,27 @@ async fn run(options: Options) -> Result<()> {
     notify::stopping();
     daemon.shutdown().await;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    #[test]
+    fn long_blocking_work_leaves_threads_for_other_work() {
+        let runtime = super::new_runtime().unwrap();
+        let mut unfinished = Vec::new();
+        for _ in 0..100 {
+            let (sender, receiver) = mpsc::channel::<()>();
+            runtime.spawn_blocking(move || receiver.recv());
+            unfinished.push(sender);
+        }
+
+        let (sender, receiver) = mpsc::channel();
+        runtime.spawn_blocking(move || sender.send(()));
+        receiver
+            .recv_timeout(super::Duration::from_secs(60))
+            .unwrap();
+        drop(unfinished);
+    }
 }

@@ -444,6 +444,7 @@ impl KeyApi {
         mut request: http::Request<Body>,
     ) -> Result<http::Response<Body>, Status> {
         keys::check_stack(&self.key, &self.key.stack, true).map_err(status)?;
+        let _guard = self.budget.clone().turn(RequestClass::Upload).await;
         let routes = self.manager.host_services();
         let check: PushCheck = Arc::new(move |image| {
             let view = self.manager.replica().view();
