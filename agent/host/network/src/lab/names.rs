@@ -305,6 +305,50 @@ fn own_name_servers_are_asked_from_the_endpoints_own_network() {
 }
 
 #[test]
+fn an_endpoint_with_many_slow_connections_leaves_others_their_answers() {
+    let Some(host) = named_host() else {
+        return;
+    };
+    let spec = NetworkSpec {
+        name: "red".into(),
+        ..NetworkSpec::default()
+    };
+    let red = host.on(|networks| networks.create(&spec)).unwrap();
+    let (slow, _) = host.connect("slow", "red", &[]);
+    let (web, attached) = host.connect("web", "red", &[]);
+    let local = crate::model::LOCAL_NAME_SERVER;
+    let answer = Some((ResponseCode::NoError, attached.endpoint.ip.to_string()));
+    for netns in [&slow, &web] {
+        wait::eventually("the resolver listens", || {
+            ask(netns, local, "web.", RecordType::A, true)
+        });
+    }
+
+    let held: Vec<TcpStream> = inside(&slow, || {
+        let servers = [local, red.gateway].into_iter().cycle().take(100);
+        servers
+            .map(|server| TcpStream::connect((server, 53)).unwrap())
+            .collect()
+    });
+    for server in [local, red.gateway] {
+        assert_eq!(ask(&slow, server, "web.", RecordType::A, true), None);
+    }
+    for server in [local, red.gateway] {
+        assert_eq!(ask(&web, server, "web.", RecordType::A, true), answer);
+    }
+
+    drop(held);
+    wait::eventually("closed connections no longer count", || {
+        ask(&slow, local, "web.", RecordType::A, true)
+    });
+    for id in ["slow", "web"] {
+        host.on(|networks| networks.disconnect(id)).unwrap();
+    }
+    wait_for_end(&host);
+    host.assert_clean();
+}
+
+#[test]
 fn shared_names_are_heard_of_while_it_runs() {
     let Some(host) = named_host() else {
         return;

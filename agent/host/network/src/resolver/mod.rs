@@ -14,6 +14,7 @@
 //! - `upstream`: the servers that other questions are passed on to: the client's own name servers,
 //!   or those of the host.
 //! - `resolv_conf`: the host's own name servers.
+//! - `shares`: how many connections and pending questions each client may have. Pure.
 //! - `server`: the sockets and the loop; `tcp`: connections, one thread each; `relay`: UDP
 //!   questions passed on.
 
@@ -24,6 +25,7 @@ mod relay;
 pub(crate) mod resolv_conf;
 mod server;
 mod shared;
+mod shares;
 mod start;
 mod tcp;
 mod upstream;

@@ -21,6 +21,8 @@ pub(crate) struct Relay {
     /// Whom to answer, and from which gateway.
     pub(crate) client: SocketAddr,
     pub(crate) gateway: Ipv4Addr,
+    /// The client whose [share](super::shares) it counts against.
+    pub(crate) owner: u64,
     /// When the next server has its turn.
     pub(crate) deadline: Instant,
     pub(crate) socket: UdpSocket,
@@ -44,6 +46,7 @@ impl Relay {
         question: &[u8],
         client: SocketAddr,
         gateway: Ipv4Addr,
+        owner: u64,
         upstream: Upstream,
         now: Instant,
     ) -> Result<Relay, Vec<u8>> {
@@ -55,6 +58,7 @@ impl Relay {
         Ok(Relay {
             client,
             gateway,
+            owner,
             deadline: now + UPSTREAM_TIMEOUT,
             socket,
             question: question.to_vec(),

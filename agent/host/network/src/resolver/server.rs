@@ -15,6 +15,7 @@ use sys::watch::{Event, WatchFlags, WatchId, Watcher};
 use super::answer::{Resolution, answer, pack, read_question};
 use super::relay::{Progress, Relay};
 use super::resolv_conf::ResolvConf;
+use super::shares;
 use super::tcp::{self, Shared};
 use super::upstream;
 use super::zone::Directory;
@@ -23,7 +24,7 @@ use crate::model::{Endpoint, LOCAL_NAME_SERVER};
 use crate::nft::{Nft, Ruleset};
 use crate::state::{SERVICES, SHARED_NAMES, State, make_dir};
 
-/// The maximum number of pending queries; a further one displaces the oldest.
+/// The maximum number of pending queries.
 const RELAYS: usize = 512;
 /// The port that stands for 53 in the namespace of an endpoint. It is above those that the kernel
 /// chooses, and no known program listens on it.
@@ -257,18 +258,29 @@ impl Server {
                 bytes,
                 client,
                 gateway,
+                zone.netns,
                 self.shared.upstream(&zone),
                 Instant::now(),
             ) {
                 Ok(relay) => {
-                    if self.relays.len() >= RELAYS {
-                        self.advance(0, |relay, _| relay.give_up());
-                        self.relays.remove(0);
-                    }
                     self.relays.push(relay);
+                    self.limit_relays();
                 }
                 Err(failure) => drop(listener.udp.send_to(&failure, client)),
             },
+        }
+    }
+
+    /// Gives up the oldest query of the client that has the most, if there are too many.
+    fn limit_relays(&mut self) {
+        let pending = self.relays.iter().filter(|relay| !relay.is_done());
+        if pending.clone().count() <= RELAYS {
+            return;
+        }
+        let busiest = shares::busiest(pending.map(|relay| relay.owner));
+        let is_surplus = |relay: &Relay| !relay.is_done() && Some(relay.owner) == busiest;
+        if let Some(index) = self.relays.iter().position(is_surplus) {
+            self.advance(index, |relay, _| relay.give_up());
         }
     }
 

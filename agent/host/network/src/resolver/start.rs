@@ -23,7 +23,7 @@ use crate::model::Endpoint;
 use crate::state::{State, make_dir, read, write_over};
 
 /// A server outlives the upgrade of its program. Raise this number if it must be replaced then.
-const GENERATION: u32 = 1;
+const GENERATION: u32 = 2;
 const GENERATION_FILE: &str = "resolver-generation.json";
 
 /// Serves names for the user-made networks of `run_root` until the last endpoint is gone, or

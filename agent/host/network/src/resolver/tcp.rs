@@ -4,12 +4,13 @@
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::answer::{Resolution, answer, read_question};
 use super::relay::{answers, server_failure};
 use super::resolv_conf::ResolvConf;
+use super::shares::Connections;
 use super::upstream::Upstream;
 use super::zone::{Directory, Zone};
 use crate::netlink::Route;
@@ -19,11 +20,9 @@ pub(crate) struct Shared {
     pub(crate) directory: Mutex<Arc<Directory>>,
     resolv_conf: Mutex<ResolvConf>,
     pub(crate) rotation: AtomicUsize,
-    connections: AtomicUsize,
+    connections: Mutex<Connections>,
 }
 
-/// The maximum number of concurrent connections.
-const CONNECTIONS: usize = 64;
 /// How long a client may be idle.
 const IDLE: Duration = Duration::from_secs(10);
 /// How long a server is waited for.
@@ -35,7 +34,7 @@ impl Shared {
             directory: Mutex::default(),
             resolv_conf: Mutex::new(resolv_conf),
             rotation: AtomicUsize::new(0),
-            connections: AtomicUsize::new(0),
+            connections: Mutex::default(),
         }
     }
 
@@ -68,6 +67,12 @@ impl Shared {
     pub(crate) fn next_turn(&self) -> usize {
         self.rotation.fetch_add(1, Ordering::Relaxed)
     }
+
+    fn connections(&self) -> MutexGuard<'_, Connections> {
+        self.connections
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Whether this host has the address.
@@ -76,39 +81,49 @@ fn is_own(address: Ipv4Addr) -> bool {
     known.is_ok_and(|known| known.iter().any(|(_, own, _)| *own == address))
 }
 
-/// Serves a connection in a thread of its own; one too many is closed.
+/// Serves a connection in a thread of its own. It is closed if its client has too many.
 pub(crate) fn accept(stream: TcpStream, gateway: Ipv4Addr, shared: &Arc<Shared>) {
-    if shared.connections.fetch_add(1, Ordering::Relaxed) >= CONNECTIONS {
-        shared.connections.fetch_sub(1, Ordering::Relaxed);
+    let Ok(SocketAddr::V4(peer)) = stream.peer_addr() else {
+        return;
+    };
+    let address = *peer.ip();
+    let directory = shared.directory();
+    let client = directory
+        .asking(gateway, address)
+        .map_or(0, |endpoint| endpoint.netns);
+    if !shared.connections().admit(client) {
         return;
     }
+
     let owned = Arc::clone(shared);
     let thread = std::thread::Builder::new()
         .name("tcp".into())
         .stack_size(256 * 1024)
         .spawn(move || {
             // If the client disconnects or sends invalid data, the connection is just closed.
-            let _ = serve_connection(stream, gateway, &owned);
-            owned.connections.fetch_sub(1, Ordering::Relaxed);
+            let _ = serve_connection(stream, gateway, address, &owned);
+            owned.connections().release(client);
         });
     if thread.is_err() {
-        shared.connections.fetch_sub(1, Ordering::Relaxed);
+        shared.connections().release(client);
     }
 }
 
-fn serve_connection(mut stream: TcpStream, gateway: Ipv4Addr, shared: &Shared) -> io::Result<()> {
+fn serve_connection(
+    mut stream: TcpStream,
+    gateway: Ipv4Addr,
+    client: Ipv4Addr,
+    shared: &Shared,
+) -> io::Result<()> {
     stream.set_nonblocking(false)?;
     stream.set_read_timeout(Some(IDLE))?;
     stream.set_write_timeout(Some(IDLE))?;
-    let SocketAddr::V4(client) = stream.peer_addr()? else {
-        return Ok(());
-    };
     loop {
         let bytes = read_message(&mut stream)?;
         let Some(question) = read_question(&bytes) else {
             return Ok(());
         };
-        let zone = shared.zone(gateway, *client.ip());
+        let zone = shared.zone(gateway, client);
         let response = match answer(&question, &zone, shared.next_turn()) {
             Resolution::Answer(response) => response.to_vec().map_err(io::Error::other)?,
             Resolution::Forward => forward(&bytes, &shared.upstream(&zone)),

@@ -103,6 +103,16 @@ impl Directory {
             .collect()
     }
 
+    /// The endpoint that queries `gateway` from the address `client`, if it is one.
+    pub(crate) fn asking(&self, gateway: Ipv4Addr, client: Ipv4Addr) -> Option<&Endpoint> {
+        let at = |address| {
+            self.endpoints
+                .iter()
+                .find(|endpoint| endpoint.ip == address)
+        };
+        at(gateway).or_else(|| at(client))
+    }
+
     /// The zone for a client that queries `gateway`: the names of all its networks; for the host
     /// itself, those of the gateway's network. Other machines that route to the gateway see
     /// nothing. `is_own` says whether an address is the host's: on some networks, its queries from
@@ -113,12 +123,7 @@ impl Directory {
         client: Ipv4Addr,
         is_own: impl FnOnce(Ipv4Addr) -> bool,
     ) -> Zone {
-        let inside = self
-            .endpoints
-            .iter()
-            .find(|endpoint| endpoint.ip == gateway);
-        let asking =
-            inside.or_else(|| self.endpoints.iter().find(|endpoint| endpoint.ip == client));
+        let asking = self.asking(gateway, client);
         let networks: BTreeSet<&str> = match asking {
             Some(asking) => self
                 .endpoints
