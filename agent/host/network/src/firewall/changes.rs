@@ -82,7 +82,7 @@ pub(super) fn limits(
     needs: &FirewallRequirements,
     family: Family,
 ) -> Table {
-    let mut limits = Limits::new(family, &needs.bridges);
+    let mut limits = Limits::new(family, needs);
 
     // A firewall that refuses to forward by default has decided already what this host routes.
     let is_decided = survey

@@ -11,10 +11,11 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use ipnet::{IpSubnets, Ipv4Subnets, Ipv6Subnets};
+use ipnet::{IpNet, IpSubnets, Ipv4Subnets, Ipv6Subnets};
 use spec::own_ports::RESOLVER_PORT;
 
 use super::Ranges;
+use super::needs::FirewallRequirements;
 use super::policy::{NamedPorts, Statement, Verdict};
 use super::rule::{Connections, TCP, UDP};
 use crate::names::OUR_LINKS;
@@ -52,12 +53,15 @@ type Rules = Vec<Vec<Clause>>;
 pub(super) struct Limits {
     pub(super) table: Table,
     our_links: Vec<String>,
+    subnets: Vec<IpNet>,
     lists: Vec<Ranges>,
 }
 
 impl Limits {
-    /// Begins an empty table. `bridges` are our links whose names people have chosen.
-    pub(super) fn new(family: Family, bridges: &[String]) -> Limits {
+    /// Begins an empty table.
+    pub(super) fn new(family: Family, needs: &FirewallRequirements) -> Limits {
+        let mut subnets = needs.subnets.clone();
+        subnets.retain(|subnet| subnet.addr().is_ipv6() == (family == Family::Ip6));
         Limits {
             table: Table {
                 family,
@@ -65,7 +69,8 @@ impl Limits {
                 sets: Vec::new(),
                 chains: Vec::new(),
             },
-            our_links: [&[OUR_LINKS.to_owned()], bridges].concat(),
+            our_links: [&[OUR_LINKS.to_owned()], needs.bridges.as_slice()].concat(),
+            subnets,
             lists: Vec::new(),
         }
     }
@@ -192,8 +197,9 @@ impl Limits {
         self.add("transit", HookPoint::Forward, rules);
     }
 
-    /// Adds a chain for new connections from other hosts to translated ports. In the routing mesh,
-    /// the node that the client has dialled decides.
+    /// Adds a chain for new connections to translated ports, from other hosts and from containers
+    /// of other networks. In the routing mesh, the node that the client has dialled decides: the
+    /// next one translates nothing.
     fn add_for_visitors(&mut self, name: &'static str, mut rules: Rules) {
         let Some(last_drop) = rules
             .iter()
@@ -205,11 +211,11 @@ impl Limits {
 
         let links = self.our_links.iter().cloned();
         let mut exempt = vec![vec![Clause::Established], vec![Clause::Translated(false)]];
-        exempt.extend(
-            links
-                .clone()
-                .map(|link| vec![Clause::InLink(Is::Same, link)]),
-        );
+        // Neighbours reach each other anyway, and the addresses of their services are translated
+        // too. Our other tables drop a packet that claims such a source on another link.
+        for subnet in &self.subnets {
+            exempt.push(vec![Clause::Source(*subnet), Clause::Destination(*subnet)]);
+        }
         exempt.push(links.map(|link| Clause::OutLink(Is::Other, link)).collect());
         for rule in &mut exempt {
             rule.push(Clause::Accept);

@@ -28,7 +28,7 @@ mod survey;
 use std::collections::BTreeSet;
 
 use crate::error::{Error, Result};
-use crate::model::Ingress;
+use crate::model::{Ingress, Network};
 use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::nft::Nft;
@@ -223,6 +223,14 @@ impl Networks {
             bridges.extend(ours.map(|link| link.name));
         }
 
+        let default = self.state.default_network()?;
+        let subnets = networks
+            .iter()
+            .chain(&default)
+            .filter(|network| !network.settings.isolated && !network.driver.is_direct())
+            .flat_map(Network::cidrs)
+            .collect();
+
         let own_forwarding = sysctl::own_forwarding(&self.state.marks_dir())?;
         let mut uplink = None;
         if !own_forwarding.is_empty()
@@ -236,6 +244,7 @@ impl Networks {
             own_forwarding,
             uplink: uplink.map(|link| link.name),
             bridges,
+            subnets,
             endpoints: self.state.has_endpoints()? || !self.state.lingering()?.is_empty(),
             transport,
             node: self.state.is_node()?,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use ipnet::IpNet;
+
 use crate::nft::wire::Family;
 
 /// The parts of this host's networks that decide which packets have to pass.
@@ -17,6 +19,8 @@ pub(super) struct FirewallRequirements {
     pub(super) ipv6: bool,
     /// Our bridges whose names people have chosen.
     pub(super) bridges: Vec<String>,
+    /// The subnets of our networks whose endpoints may reach each other.
+    pub(super) subnets: Vec<IpNet>,
     /// Published TCP ports that a process of this host answers on.
     pub(super) ports: BTreeSet<u16>,
     /// The versions of IP that this host forwards only because we have turned that on.

@@ -237,6 +237,55 @@ fn the_rules_of_ufw_hold_for_translated_ports() {
     host.assert_clean();
 }
 
+#[testkit::settings(tier = ci)]
+#[test]
+fn a_port_for_the_office_is_closed_to_containers_of_other_networks() {
+    if !testkit::has(testkit::Need::Program("iptables-legacy")) {
+        return;
+    }
+    let Some(host) = Host::new() else {
+        return;
+    };
+    let run = |arguments: &str| assert!(sh(&host.netns, &format!("iptables-nft {arguments}")));
+    run("-P INPUT DROP");
+    run("-N ufw-before-input");
+    run("-A INPUT -j ufw-before-input");
+    run("-A ufw-before-input -s 192.0.2.20 -p tcp --dport 5432 -j ACCEPT");
+
+    let spec = crate::NetworkSpec {
+        name: "shop".into(),
+        ..crate::NetworkSpec::default()
+    };
+    let shop = host.on(|networks| networks.create(&spec)).unwrap();
+    let ports = [5432, 8080].map(|number| port("", number, 80, Protocol::Tcp));
+    let (db, _) = host.connect("db", "shop", &ports);
+    let (neighbour, _) = host.connect("neighbour", "shop", &[]);
+    let (stranger, attached) = host.connect("stranger", "bridge", &[]);
+    let _server = Server::tcp(&db, "db", 80);
+
+    let is_open = |from: &OwnedFd, to: &str| ask_tcp(from, to, wait::timeout()).is_some();
+    assert!(is_open(&host.outside, "192.0.2.10:5432"));
+    assert!(is_open(&neighbour, "192.0.2.10:5432"));
+    assert!(is_open(&stranger, "192.0.2.10:8080"), "no rule names it");
+    let gateways = [attached.endpoint.gateway, shop.gateway].map(|address| address.to_string());
+    for address in [HOST, &gateways[0], &gateways[1]] {
+        let answer = ask_tcp(&stranger, &format!("{address}:5432"), SILENCE_TIMEOUT);
+        assert_eq!(answer, None, "{address}");
+    }
+
+    let allowed = attached.endpoint.ip;
+    run(&format!(
+        "-A ufw-before-input -s {allowed} -p tcp --dport 5432 -j ACCEPT"
+    ));
+    host.on(|networks| networks.mend()).unwrap();
+    assert!(is_open(&stranger, "192.0.2.10:5432"));
+
+    for id in ["db", "neighbour", "stranger"] {
+        host.on(|networks| networks.disconnect(id)).unwrap();
+    }
+    host.assert_clean();
+}
+
 #[test]
 fn a_connection_outlives_the_last_other_published_port() {
     let Some(host) = Host::new() else {

@@ -443,3 +443,37 @@ fn simultaneous_refusals_are_all_hidden() {
     assert_eq!(refused, Vec::<u16>::new());
     cluster.end(&["closed", "client"]);
 }
+
+#[testkit::settings(tier = ci)]
+#[test]
+fn a_limit_on_a_published_port_holds_for_other_networks_but_not_for_virtual_addresses() {
+    if !testkit::has(testkit::Need::Program("iptables-legacy")) {
+        return;
+    }
+    let Some(mut cluster) = Cluster::new() else {
+        return;
+    };
+    let (web, address) = cluster.endpoint(2, "web", "front");
+    let _server = Server::tcp(&web, "web", 80);
+    cluster.web(&[("web", 2, &address, true)]);
+
+    // The backend is on another host for the first clients, and on their own for the second.
+    for number in [1, 2] {
+        let rules = format!(
+            "iptables-nft -P INPUT DROP && iptables-nft -N ufw-before-input \
+             && iptables-nft -A INPUT -j ufw-before-input && iptables-nft -A ufw-before-input \
+             -s {CLIENT} -p tcp -m multiport --dports 80,8080 -j ACCEPT"
+        );
+        assert!(sh(cluster.host(number), &rules));
+    }
+    let clients = [1, 2].map(|number| {
+        let (neighbour, _) = cluster.endpoint(number, "neighbour", "front");
+        let (stranger, _) = cluster.endpoint(number, "stranger", "back");
+        (format!("192.0.2.{number}:8080"), neighbour, stranger)
+    });
+    for (published, neighbour, stranger) in &clients {
+        assert!(ask_tcp(&cluster.client, published, wait::timeout()).is_some());
+        assert!(ask_tcp(neighbour, "10.20.0.9:80", wait::timeout()).is_some());
+        assert_eq!(ask_tcp(stranger, published, SILENCE_TIMEOUT), None);
+    }
+}
