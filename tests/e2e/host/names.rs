@@ -1,6 +1,9 @@
 //! Name resolution on user-made networks.
 
+use std::fs;
 use std::net::{IpAddr, UdpSocket};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::path::PathBuf;
 
 use tests::namespaces::Namespaces;
 use tests::peer::Peer;
@@ -240,4 +243,95 @@ fn addresses_resolve_to_names() {
     assert!(found.stdout.contains("db"), "{found}");
     host.minictl("rm -f db").ok();
     host.minictl("network rm own").ok();
+}
+
+#[test]
+fn queries_are_parsed_without_rights() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl("network create own").ok();
+    host.minictl(format!("run -d --name db --network own {image} sleep 1000"))
+        .ok();
+    let container = host.minictl("inspect -f {{.State.Pid}} db").ok().text();
+    let resolves = || host.minictl("exec db nslookup -type=a db 127.0.0.11").code == 0;
+    let check = || {
+        tests::eventually("names resolve", || resolves().then_some(()));
+        let pid = holder_of_dns_socket(&container);
+        assert_eq!(confined_user(pid), 65528);
+        pid
+    };
+
+    // Neither process outlives the other, and both are replaced.
+    for kills_parent in [false, true] {
+        let child = check();
+        let parent: i32 = status(child, "PPid").parse().unwrap();
+        let victim = if kills_parent { parent } else { child };
+        // SAFETY: kill has no memory effects; the process is one of this host's own.
+        unsafe { libc::kill(victim, libc::SIGKILL) };
+        tests::eventually("both processes end", || {
+            let left = host.resources().processes();
+            (!left.contains(&child) && !left.contains(&parent)).then_some(())
+        });
+    }
+    check();
+    host.minictl("rm -f db").ok();
+    host.minictl("network rm own").ok();
+}
+
+/// Returns the only process that has the resolver's UDP socket in the network of a process.
+pub(crate) fn holder_of_dns_socket(container_pid: &str) -> i32 {
+    let table = fs::read_to_string(format!("/proc/{container_pid}/net/udp")).unwrap();
+    // This is 127.0.0.11.
+    let line = table.lines().find(|line| line.contains(": 0B00007F:"));
+    let inode = line.unwrap().split_whitespace().nth(9).unwrap();
+    let socket = PathBuf::from(format!("socket:[{inode}]"));
+    let holds = |pid: &i32| {
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))
+            .into_iter()
+            .flatten();
+        descriptors
+            .flatten()
+            .any(|entry| entry.path().read_link().is_ok_and(|to| to == socket))
+    };
+    let entries = fs::read_dir("/proc").unwrap().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let holders: Vec<i32> = pids.filter(holds).collect();
+    assert_eq!(holders.len(), 1, "{holders:?}");
+    holders[0]
+}
+
+/// Asserts that a process has no rights, and returns its user.
+pub(crate) fn confined_user(pid: i32) -> u32 {
+    for field in ["CapEff", "CapPrm", "CapBnd"] {
+        assert_eq!(status(pid, field), "0000000000000000", "{field}");
+    }
+    assert_eq!(status(pid, "Seccomp"), "2");
+    assert_eq!(
+        fs::read_dir(format!("/proc/{pid}/root")).unwrap().count(),
+        0
+    );
+
+    let user = status(pid, "Uid").parse().unwrap();
+    let table = fs::read_to_string(format!("/proc/{pid}/net/unix")).unwrap();
+    for entry in fs::read_dir(format!("/proc/{pid}/fd")).unwrap() {
+        let path = entry.unwrap().path();
+        let (Ok(target), Ok(file)) = (path.read_link(), path.metadata()) else {
+            continue;
+        };
+        // A directory would lead out of its root, and a socket of root may send on the overlay.
+        assert!(!file.is_dir(), "{target:?}");
+        if file.file_type().is_socket() && !table.contains(&format!(" {}", file.ino())) {
+            assert_eq!(file.uid(), user, "{target:?}");
+        }
+    }
+    user
+}
+
+/// Returns the first word of a field of `/proc/PID/status`.
+fn status(pid: i32, field: &str) -> String {
+    let text = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = text
+        .lines()
+        .find(|line| line.starts_with(&format!("{field}:")));
+    line.unwrap().split_whitespace().nth(1).unwrap().to_owned()
 }

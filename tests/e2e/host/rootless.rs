@@ -11,7 +11,7 @@ use tests::image::{Compression, Image, Layer};
 use tests::peer::Peer;
 use tests::{Host, Running, eventually, http};
 
-use crate::host::names::name_server;
+use crate::host::names::{confined_user, holder_of_dns_socket, name_server};
 
 /// Starts a container that serves its own name on port 80.
 fn web(user: &User<'_>, name: &str, image: &str, options: &str) {
@@ -224,6 +224,8 @@ fn containers_of_a_user_have_networks_and_ports() {
     assert_eq!(from_outside.body.trim(), "web");
     run("own", "fetch web 80 /").ok().has("web");
     run("own", "nslookup -type=a far.example.test").has("203.0.113.9");
+    let container = ann.minictl("inspect -f {{.State.Pid}} web").ok().text();
+    confined_user(holder_of_dns_socket(&container));
 
     // Other hosts are reached; the host's loopback only from the host's network.
     let outside = peer

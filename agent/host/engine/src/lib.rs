@@ -219,7 +219,7 @@ pub use isolation::apparmor::apparmor_problem;
 pub use network::resolver::TTL as NAME_TTL_SECONDS;
 pub use network::{Driver, Endpoint, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol};
 pub use networking::services::DNSRR_LABEL;
-pub use networking::{Networks, predefined};
+pub use networking::{Networks, answer_names, predefined};
 pub use prune::{PruneReport, PruneSpec};
 pub use prune_condition::PruneCondition;
 pub use record::health::{Health, HealthLog, HealthStatus};

@@ -18,7 +18,7 @@
 //!   `bridge mini` in its own namespace). Other programs' chains that would drop our packets get
 //!   rules with a comment that marks them as ours; nothing else in their tables is changed.
 //! - In the namespace of an endpoint, it owns the tables `mini` (DNS) and `mini-services`.
-//! - Everything is a netlink message. No program is started except the resolver's command, which
+//! - Everything is a netlink message. No program is started except the resolver's commands, which
 //!   the caller gives, and `iptables-legacy` and `firewall-cmd` on hosts that have tables of them.
 //!   An ordinary user's networks also need an uplink ([`Networks::rootless`]).
 //! - An address is a lease file, a network a definition file: each is created by one system call

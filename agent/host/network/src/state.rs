@@ -55,11 +55,6 @@ impl State {
         &self.run
     }
 
-    /// The names of networks that this host shares with others; none where it shares none.
-    pub(crate) fn shared_names(&self) -> Result<Option<SharedNames>> {
-        read(&self.run.join(SHARED_NAMES))
-    }
-
     /// Writes the names of the networks that are shared with other hosts.
     pub(crate) fn put_shared_names(&self, names: &SharedNames) -> Result<()> {
         make_dir(&self.run)?;

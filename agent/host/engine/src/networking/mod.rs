@@ -10,6 +10,7 @@ pub mod predefined;
 pub(crate) mod services;
 
 use crate::base::Base;
+pub use operations::answer_names;
 
 /// The networks of a host.
 #[derive(Debug, Clone, Copy)]

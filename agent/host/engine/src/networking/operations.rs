@@ -1,8 +1,11 @@
 //! Networks as a person handles them, and the helper processes that serve them.
 
+use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use network::{Network, NetworkSpec, OverlaySpec};
+use runtime::sandbox::{Role, Sandbox};
 
 use crate::conflicts;
 use crate::error::{Error, Result};
@@ -14,6 +17,22 @@ use crate::networking::{Networks, services};
 /// that is checked.
 const OVERLAY_TIMEOUT: Duration = Duration::from_secs(10);
 const OVERLAY_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The bytes that the resolver's child may map. Most are the stacks of its TCP connections.
+const RESOLVER_MEMORY: u64 = 1 << 30;
+
+/// Answers DNS queries without rights, as the child of [`Networks::serve_names`].
+pub fn answer_names(run_root: &Path) -> Result<()> {
+    let sandbox = Sandbox {
+        role: Role::Proxy {
+            id: network::resolver::USER,
+        },
+        memory: RESOLVER_MEMORY,
+        file_size: Some(0),
+    };
+    let confine = || sandbox.enter().map_err(std::io::Error::other);
+    Ok(network::resolver::serve_confined(run_root, confine)?)
+}
 
 impl<'a> Networks<'a> {
     /// Removes the rest of the network of an exited container. The monitor runs it when the last
@@ -101,12 +120,17 @@ impl<'a> Networks<'a> {
     /// Runs the resolver for user-defined networks until the last endpoint is removed.
     pub fn serve_names(&self) -> Result<()> {
         let base = self.base;
+        let mut child = Command::new(&base.config.minictl);
+        child
+            .args(["internal", "answer-names"])
+            .arg(&base.config.run_root);
         let served = std::thread::scope(|scope| {
             let (sender, changes) = std::sync::mpsc::sync_channel(1);
             scope.spawn(move || services::follow(base, &changes));
             network::resolver::serve(
                 &base.config.run_root,
                 crate::rootless::is_rootless(),
+                child,
                 &|| {
                     // One waiting message is enough.
                     let _ = sender.try_send(());

@@ -21,7 +21,17 @@ const RUN_ROOT: &str = "MINI_TEST_RUN_ROOT";
 #[ignore = "not a test: it is the resolver's process of the tests below"]
 fn resolver_process() {
     if let Some(root) = std::env::var_os(RUN_ROOT) {
-        crate::resolver::serve(Path::new(&root), false, &|| {}).unwrap();
+        let mut child = Command::new(std::env::current_exe().unwrap());
+        child.args(["lab::names::resolver_child", "--exact", "--ignored"]);
+        crate::resolver::serve(Path::new(&root), false, child, &|| {}).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "not a test: it is the child of the resolver's process"]
+fn resolver_child() {
+    if let Some(root) = std::env::var_os(RUN_ROOT) {
+        crate::resolver::serve_confined(Path::new(&root), || Ok(())).unwrap();
     }
 }
 

@@ -8,6 +8,10 @@
 //! It also listens on 127.0.0.11 in the namespace of each endpoint. Configurations that were
 //! written for Docker name that address, and macvlan and ipvlan networks can't reach the host.
 //!
+//! It is two processes, and each exits when the other one has ended. A confined child holds the
+//! sockets and parses all DNS messages. Its parent does what needs rights.
+//!
+//! - `parent`: the privileged process; `channel`: the child's requests to it.
 //! - `zone`: which names and addresses an asking endpoint sees. Pure.
 //! - `shared`: the names on networks that hosts share, as the caller has written them.
 //! - `answer`: answers a query from a zone, or decides to forward it. Pure.
@@ -19,8 +23,10 @@
 //!   questions passed on.
 
 mod answer;
+mod channel;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
+mod parent;
 mod relay;
 pub(crate) mod resolv_conf;
 mod server;
@@ -33,7 +39,7 @@ mod zone;
 
 pub use answer::TTL;
 pub use shared::{NetworkNames, SharedNames};
-pub use start::serve;
+pub use start::{USER, serve, serve_confined};
 pub(crate) use start::{ensure, is_running};
 pub(crate) use upstream::inside;
 pub(crate) use zone::is_name;

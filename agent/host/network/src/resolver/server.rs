@@ -1,10 +1,11 @@
-//! The sockets and the loop.
+//! The sockets and the loop, in the confined child.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::io;
+use std::fs::File;
+use std::io::{self, BufReader};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Arc, PoisonError};
 use std::time::Instant;
 
@@ -13,26 +14,20 @@ use spec::own_ports::RESOLVER_PORT;
 use sys::watch::{Event, WatchFlags, WatchId, Watcher};
 
 use super::answer::{Resolution, answer, pack, read_question};
+use super::channel::{self, Request};
 use super::relay::{Progress, Relay};
-use super::resolv_conf::ResolvConf;
+use super::shared::SharedNames;
 use super::shares;
 use super::tcp::{self, Shared};
-use super::upstream;
 use super::zone::Directory;
 use crate::error::{Error, Result};
-use crate::model::{Endpoint, LOCAL_NAME_SERVER};
-use crate::nft::{Nft, Ruleset};
 use crate::state::{SERVICES, SHARED_NAMES, State, make_dir};
 
 /// The maximum number of pending queries.
 const RELAYS: usize = 512;
-/// The port that stands for 53 in the namespace of an endpoint. It is above those that the kernel
-/// chooses, and no known program listens on it.
-const LOCAL_PORT: u16 = 64953;
 
 /// The server of one host.
 pub(crate) struct Server {
-    state: State,
     watch: Watcher,
     /// The directory of the endpoints' records.
     records: WatchId,
@@ -51,6 +46,7 @@ struct Listener {
 
 /// What a poll has found ready.
 enum Ready {
+    ParentEnded,
     Watch,
     Udp(Ipv4Addr),
     Tcp(Ipv4Addr),
@@ -58,8 +54,8 @@ enum Ready {
 }
 
 impl Server {
-    /// Reads the records and listens on every gateway.
-    pub(crate) fn open(state: State, resolv_conf: ResolvConf) -> Result<Server> {
+    /// Watches the records. This is the only step that needs their paths.
+    pub(crate) fn open(state: &State) -> Result<Server> {
         let directory = state.endpoints_dir();
         make_dir(&directory)?;
         let watch = Watcher::new().map_err(Error::system("open", "inotify"))?;
@@ -74,27 +70,23 @@ impl Server {
         watch
             .add(state.run_dir(), beside)
             .map_err(Error::system("watch", state.run_dir().display()))?;
-        let shared = Arc::new(Shared::new(resolv_conf));
-        let mut server = Server {
-            state,
+        Ok(Server {
             watch,
             records,
             listeners: BTreeMap::new(),
             relays: Vec::new(),
-            shared,
-        };
-        // At the start, a failure to bind is returned to the caller. Later, binding is retried with
-        // every change.
-        server.reload()?;
-        Ok(server)
+            shared: Arc::default(),
+        })
     }
 
-    /// Serves until no user-made network has an endpoint.
-    pub(crate) fn run(&mut self, on_services: &dyn Fn()) -> Result<()> {
+    /// Serves until no user-made network has an endpoint, or the parent has ended.
+    pub(crate) fn run(&mut self) -> Result<()> {
+        update_services();
         while !self.shared.directory().namespaces().is_empty() {
             for ready in self.wait()? {
                 match ready {
-                    Ready::Watch => self.follow(on_services),
+                    Ready::ParentEnded => return Ok(()),
+                    Ready::Watch => self.follow(),
                     Ready::Udp(gateway) => self.receive(gateway),
                     Ready::Tcp(gateway) => {
                         if let Some(listener) = self.listeners.get(&gateway)
@@ -118,7 +110,7 @@ impl Server {
     }
 
     /// Reloads the files that have changed.
-    fn follow(&mut self, on_services: &dyn Fn()) {
+    fn follow(&mut self) {
         let mut services = false;
         let mut records = false;
         let mut names = false;
@@ -136,14 +128,14 @@ impl Server {
         }
 
         if services {
-            on_services();
+            update_services();
         }
         // What cannot be read, and a gateway that is not there (yet), leave the others as they are.
         if records || services {
             let _ = self.reload();
-        } else if names && let Ok(shared) = self.state.shared_names() {
+        } else if names && let Ok(shared) = shared_names() {
             let directory = self.shared.directory();
-            self.set_directory(directory.sharing(shared.unwrap_or_default()));
+            self.set_directory(directory.sharing(shared));
         }
     }
 
@@ -153,10 +145,11 @@ impl Server {
     }
 
     /// Reads the records, and binds and closes sockets as networks come and go.
-    fn reload(&mut self) -> Result<()> {
-        let shared = self.state.shared_names().ok().flatten().unwrap_or_default();
-        let mut directory = Directory::of(self.state.endpoints()?, shared);
-        directory.services = self.state.services().unwrap_or_default().services;
+    pub(crate) fn reload(&mut self) -> Result<()> {
+        let (endpoints, services) =
+            channel::ask(&Request::Records).map_err(Error::system("read", "the endpoints"))?;
+        let mut directory = Directory::of(endpoints, shared_names().unwrap_or_default());
+        directory.services = services;
         let places = directory.places();
         // A socket in the namespace of a client that is gone would keep that namespace alive.
         let namespaces = directory.namespaces();
@@ -176,11 +169,7 @@ impl Server {
             let Entry::Vacant(place) = self.listeners.entry(gateway) else {
                 continue;
             };
-            let opened = match &inside {
-                Some(endpoint) => upstream::inside(endpoint, || Listener::open_inside(endpoint)),
-                None => Listener::open((gateway, RESOLVER_PORT).into(), None).map(Some),
-            };
-            match opened {
+            match Listener::open(gateway, inside.as_ref().map(|inside| inside.netns)) {
                 Ok(None) => {}
                 // A container that breaks its own namespace must not stop the others.
                 Err(_) if inside.is_some() => {}
@@ -197,8 +186,13 @@ impl Server {
     }
 
     fn wait(&self) -> Result<Vec<Ready>> {
-        let mut what = vec![Ready::Watch];
-        let mut descriptors = vec![PollFd::new(self.watch.as_fd(), PollFlags::POLLIN)];
+        let parent = io::stdin();
+        let mut what = vec![Ready::ParentEnded, Ready::Watch];
+        let mut descriptors = vec![
+            // A hang-up is always reported. Input is the reply to another thread.
+            PollFd::new(parent.as_fd(), PollFlags::empty()),
+            PollFd::new(self.watch.as_fd(), PollFlags::POLLIN),
+        ];
         for (gateway, listener) in &self.listeners {
             what.extend([Ready::Udp(*gateway), Ready::Tcp(*gateway)]);
             descriptors.push(PollFd::new(listener.udp.as_fd(), PollFlags::POLLIN));
@@ -298,19 +292,25 @@ impl Server {
 }
 
 impl Listener {
-    /// Port 53 is translated here too, so that the endpoint can run a name server itself.
-    fn open_inside(endpoint: &Endpoint) -> io::Result<Listener> {
-        let address = SocketAddr::from((LOCAL_NAME_SERVER, LOCAL_PORT));
-        let listener = Listener::open(address, Some(endpoint.netns))?;
-        let written = Nft::open().and_then(|mut nft| nft.refill(&Ruleset::of_resolver(address)));
-        written.map(|()| listener).map_err(io::Error::other)
+    /// Returns `None` if the namespace is gone.
+    fn open(place: Ipv4Addr, netns: Option<u64>) -> io::Result<Option<Listener>> {
+        let sockets = channel::open(&Request::Listen(place))?.try_into().ok();
+        Ok(sockets.map(|[udp, tcp]: [OwnedFd; 2]| Listener {
+            udp: udp.into(),
+            tcp: tcp.into(),
+            netns,
+        }))
     }
+}
 
-    fn open(address: SocketAddr, netns: Option<u64>) -> io::Result<Listener> {
-        let udp = UdpSocket::bind(address)?;
-        udp.set_nonblocking(true)?;
-        let tcp = TcpListener::bind(address)?;
-        tcp.set_nonblocking(true)?;
-        Ok(Listener { udp, tcp, netns })
+fn shared_names() -> io::Result<SharedNames> {
+    match channel::open(&Request::SharedNames)?.pop() {
+        Some(file) => Ok(serde_json::from_reader(BufReader::new(File::from(file)))?),
+        None => Ok(SharedNames::default()),
     }
+}
+
+fn update_services() {
+    // If the parent has ended, the next poll says so.
+    let _ = channel::ask::<()>(&Request::UpdateServices);
 }

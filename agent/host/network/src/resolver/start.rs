@@ -1,26 +1,33 @@
 //! Starting the server: on demand, once per host, in the background.
 
 use std::ffi::OsString;
-use std::io::Write;
+use std::fs::File;
+use std::io::{self, Write};
 use std::net::UdpSocket;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use hickory_proto::op::{Message, Query, ResponseCode};
+use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, dup2_stderr, dup2_stdout};
 use sys::background::{self, StartingProcess};
 use sys::lock::{self, Lock};
 
+use super::parent::Parent;
 use super::resolv_conf::{RESOLV_CONF, ResolvConf};
 use super::server::Server;
 use super::upstream;
 use crate::error::{Error, Result};
 use crate::model::Endpoint;
 use crate::state::{State, make_dir, read, write_over};
+
+/// The user and group of the confined child.
+pub const USER: u32 = 65528;
 
 /// A server outlives the upgrade of its program. Raise this number if it must be replaced then.
 const GENERATION: u32 = 2;
@@ -32,11 +39,17 @@ const GENERATION_FILE: &str = "resolver-generation.json";
 ///
 /// `rootless` says that this process is in the private network namespace of an ordinary user.
 /// `on_services` is called at the start, and whenever the addresses of services have changed.
-pub fn serve(run_root: &Path, rootless: bool, on_services: &dyn Fn()) -> Result<()> {
+/// `child` is the command that calls [`serve_confined`].
+pub fn serve(
+    run_root: &Path,
+    rootless: bool,
+    child: Command,
+    on_services: &dyn Fn(),
+) -> Result<()> {
     // The definitions are not needed: a record says enough about its network.
     let state = State::new(Path::new(""), run_root);
     let Some(mut lock) = only_one(&state)? else {
-        return ready();
+        return ready(background::nowhere());
     };
     write_over(&state.run_dir().join(GENERATION_FILE), &GENERATION)?;
     // It has two sockets for each endpoint.
@@ -50,14 +63,51 @@ pub fn serve(run_root: &Path, rootless: bool, on_services: &dyn Fn()) -> Result<
     background::detach().map_err(Error::system("detach", "the resolver"))?;
     let proxy = rootless.then_some(crate::rootless::NAME_SERVER);
     let resolv_conf = ResolvConf::new(RESOLV_CONF).with_loopback_proxy(proxy);
-    let mut server = Server::open(state, resolv_conf)?;
-    ready()?;
-    on_services();
-    server.run(on_services)
+    let mut parent = Parent::new(state, resolv_conf);
+
+    let (mut child, channel) =
+        start_child(child).map_err(Error::system("start", "the resolver's child"))?;
+    while parent.serve(&channel, on_services).is_ok() {}
+    // A child that has sent nonsense is still running.
+    let _ = child.kill();
+    child
+        .wait()
+        .map(drop)
+        .map_err(Error::system("wait for", "the resolver's child"))
 }
 
-fn ready() -> Result<()> {
-    background::nowhere()
+/// Leaves the output to the child, which says there that it is ready, or why not.
+fn start_child(mut command: Command) -> io::Result<(Child, UnixStream)> {
+    let nowhere = background::nowhere()?;
+    let (channel, input) = UnixStream::pair()?;
+    let child = command.stdin(OwnedFd::from(input)).spawn()?;
+    dup2_stdout(&nowhere)?;
+    dup2_stderr(&nowhere)?;
+    Ok((child, channel))
+}
+
+/// Answers queries, as the child of [`serve`]. It calls `confine` before it has a socket or a
+/// thread. From then on, it only uses descriptors that are open or that its parent sends.
+pub fn serve_confined(run_root: &Path, confine: impl FnOnce() -> io::Result<()>) -> Result<()> {
+    let state = State::new(Path::new(""), run_root);
+    // The child of a killed parent has the ports for another moment.
+    let path = state.run_dir().join("resolver-child.lock");
+    let _lock = lock::open(&path)
+        .and_then(Lock::wait)
+        .map_err(Error::system("lock", path.display()))?;
+    let nowhere = background::nowhere();
+    let mut server = Server::open(&state)?;
+    confine().map_err(Error::system("confine", "the resolver"))?;
+
+    // At the start, a failure to bind is returned to the caller. Later, binding is retried with
+    // every change.
+    server.reload()?;
+    ready(nowhere)?;
+    server.run()
+}
+
+fn ready(nowhere: io::Result<File>) -> Result<()> {
+    nowhere
         .and_then(background::ready)
         .map_err(Error::system("redirect", "the resolver's output"))
 }
@@ -139,10 +189,11 @@ fn start(command: &[OsString]) -> std::result::Result<(), String> {
 
 /// Whether a server answers for the endpoint's address, by the way that endpoints ask: at port 53.
 fn knows(endpoint: &Endpoint, max_wait: Duration) -> bool {
+    // Only the header is read, because this process has rights that the sender lacks. It must have
+    // the code for no error, and a count of answers.
     let answers = || {
-        ask(endpoint, max_wait).is_some_and(|answer| {
-            answer.metadata.response_code == ResponseCode::NoError && !answer.answers.is_empty()
-        })
+        ask(endpoint, max_wait)
+            .is_some_and(|header| header[3] & 0x0f == 0 && header[6..8] != [0, 0])
     };
     if endpoint.is_direct() {
         // An endpoint whose namespace is gone needs no resolver.
@@ -152,7 +203,8 @@ fn knows(endpoint: &Endpoint, max_wait: Duration) -> bool {
     }
 }
 
-fn ask(endpoint: &Endpoint, max_wait: Duration) -> Option<Message> {
+/// Asks for the endpoint's name, and returns the header of the response (RFC 1035, 4.1.1).
+fn ask(endpoint: &Endpoint, max_wait: Duration) -> Option<[u8; 12]> {
     let [a, b, c, d] = endpoint.ip.octets();
     let name = Name::from_ascii(format!("{d}.{c}.{b}.{a}.in-addr.arpa.")).ok()?;
     let mut question = Message::query();
@@ -161,9 +213,7 @@ fn ask(endpoint: &Endpoint, max_wait: Duration) -> Option<Message> {
     socket.connect((endpoint.name_server(), 53)).ok()?;
     socket.set_read_timeout(Some(max_wait)).ok()?;
     socket.send(&question.to_vec().ok()?).ok()?;
-    let mut buffer = [0; 4096];
-    let length = socket.recv(&mut buffer).ok()?;
-    Message::from_vec(&buffer[..length])
-        .ok()
-        .filter(|answer| answer.metadata.id == question.metadata.id)
+    let mut header = [0; 12];
+    socket.recv(&mut header).ok()?;
+    (header[..2] == question.metadata.id.to_be_bytes()).then_some(header)
 }

@@ -8,17 +8,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::answer::{Resolution, answer, read_question};
+use super::channel::{self, Request};
 use super::relay::{answers, server_failure};
-use super::resolv_conf::ResolvConf;
 use super::shares::Connections;
 use super::upstream::Upstream;
 use super::zone::{Directory, Zone};
-use crate::netlink::Route;
 
 /// What connections share with the server's loop.
+#[derive(Default)]
 pub(crate) struct Shared {
     pub(crate) directory: Mutex<Arc<Directory>>,
-    resolv_conf: Mutex<ResolvConf>,
     pub(crate) rotation: AtomicUsize,
     connections: Mutex<Connections>,
 }
@@ -29,15 +28,6 @@ const IDLE: Duration = Duration::from_secs(10);
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Shared {
-    pub(crate) fn new(resolv_conf: ResolvConf) -> Shared {
-        Shared {
-            directory: Mutex::default(),
-            resolv_conf: Mutex::new(resolv_conf),
-            rotation: AtomicUsize::new(0),
-            connections: Mutex::default(),
-        }
-    }
-
     pub(crate) fn directory(&self) -> Arc<Directory> {
         Arc::clone(
             &self
@@ -49,19 +39,16 @@ impl Shared {
 
     /// What a client sees that asks at `gateway`.
     pub(crate) fn zone(&self, gateway: Ipv4Addr, client: Ipv4Addr) -> Zone {
+        let is_own = |address| channel::ask(&Request::IsOwn(address)).unwrap_or(false);
         self.directory().zone(gateway, client, is_own)
     }
 
     /// The servers to forward a client's queries to, without those that would loop back to us.
     pub(crate) fn upstream(&self, zone: &Zone) -> Upstream {
         let gateways = self.directory().gateways();
-        let host = self
-            .resolv_conf
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .servers();
+        let host = channel::ask(&Request::NameServers).unwrap_or_default();
         let is_ours = |server: &IpAddr| matches!(server, IpAddr::V4(v4) if gateways.contains(v4));
-        Upstream::of(zone, is_ours, host.0)
+        Upstream::of(zone, is_ours, host)
     }
 
     pub(crate) fn next_turn(&self) -> usize {
@@ -73,12 +60,6 @@ impl Shared {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Whether this host has the address.
-fn is_own(address: Ipv4Addr) -> bool {
-    let known = Route::open().and_then(|mut route| route.addresses());
-    known.is_ok_and(|known| known.iter().any(|(_, own, _)| *own == address))
 }
 
 /// Serves a connection in a thread of its own. It is closed if its client has too many.

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream, UdpSocket};
+use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use sys::files::if_there;
 
+use super::channel::{self, Request};
 use super::zone::Zone;
 use crate::linger::number_of;
 use crate::model::Endpoint;
@@ -57,41 +59,45 @@ impl Upstream {
 
     /// A non-blocking socket that is connected to this server.
     pub(crate) fn udp(&self, server: IpAddr) -> io::Result<UdpSocket> {
-        self.reach(server, || {
-            let any: IpAddr = match server {
-                IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-                IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-            };
-            let socket = UdpSocket::bind((any, 0))?;
-            socket.connect((server, PORT))?;
-            socket.set_nonblocking(true)?;
-            Ok(socket)
-        })
+        let socket = UdpSocket::from(self.reach(server, None)?);
+        socket.set_nonblocking(true)?;
+        Ok(socket)
     }
 
     /// A connection to this server.
     pub(crate) fn tcp(&self, server: IpAddr, max_wait: Duration) -> io::Result<TcpStream> {
-        self.reach(server, || {
-            TcpStream::connect_timeout(&(server, PORT).into(), max_wait)
-        })
+        self.reach(server, Some(max_wait)).map(TcpStream::from)
     }
 
     /// Endpoints of this host's own networks may lack IPv6 that the host has: it stands in for
     /// them, as it does for what they send by IPv4.
-    fn reach<T: Send>(
-        &self,
-        server: IpAddr,
-        connect: impl Fn() -> io::Result<T> + Sync,
-    ) -> io::Result<T> {
-        let Some(netns) = self.netns else {
-            return connect();
-        };
-        let namespace = namespace(netns)?;
-        match Netns::enter(&namespace, || Ok(connect())).map_err(io::Error::other)? {
-            Err(error) if server.is_ipv6() && self.way_out && has_no_route(&error) => connect(),
+    fn reach(&self, server: IpAddr, tcp_timeout: Option<Duration>) -> io::Result<OwnedFd> {
+        let may_stand_in = self.netns.is_some() && server.is_ipv6() && self.way_out;
+        match connect(self.netns, server, tcp_timeout) {
+            Err(error) if may_stand_in && has_no_route(&error) => {
+                connect(None, server, tcp_timeout)
+            }
             other => other,
         }
     }
+}
+
+/// Connects from a namespace to a server: by TCP if there is a timeout for that, and else by UDP.
+fn connect(
+    netns: Option<u64>,
+    server: IpAddr,
+    tcp_timeout: Option<Duration>,
+) -> io::Result<OwnedFd> {
+    let mut sockets = channel::open(&Request::Socket {
+        netns,
+        is_ipv6: server.is_ipv6(),
+        is_tcp: tcp_timeout.is_some(),
+    })?;
+    // The kernel drops a descriptor for which this process has no room.
+    let socket = sockets.pop().ok_or(rustix::io::Errno::MFILE)?;
+    set_socket_timeout(&socket, Timeout::Send, tcp_timeout)?;
+    rustix::net::connect(&socket, &SocketAddr::from((server, PORT)))?;
+    Ok(socket)
 }
 
 fn has_no_route(error: &io::Error) -> bool {
@@ -125,7 +131,7 @@ pub(crate) fn inside<T: Send>(
 }
 
 /// The network namespace with this inode, by a process in it.
-fn namespace(inode: u64) -> io::Result<OwnedFd> {
+pub(super) fn namespace(inode: u64) -> io::Result<OwnedFd> {
     let mut seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
     let open = |pid: u32| -> Option<OwnedFd> {
         let namespace = OwnedFd::from(File::open(path(pid)).ok()?);
