@@ -115,6 +115,7 @@
 
 pub mod acks;
 pub mod allocator;
+pub mod author;
 pub mod autoscale;
 pub mod check;
 pub mod constraint;

@@ -8,6 +8,7 @@ use std::io;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
+use orchestrator::author::author_of;
 use orchestrator::following::{TaggedService, next_branch_check};
 use spec::Timestamp;
 use store::View;
@@ -72,6 +73,11 @@ async fn check_tags(job: &mut Job, view: &View, options: &Options) {
     // The check gets the names of the services that are due, each with its registry login.
     let mut due = BTreeMap::new();
     for service in view.services().iter() {
+        // Its registry is not asked any more either, with the login that the author has left.
+        if author_of(view, &service.spec, now).is_err() {
+            continue;
+        }
+
         let stack = view.stacks().get(&service.stack_id);
         let tagged = TaggedService::of(service, stack.map_or("", |stack| &stack.name));
         let known = view

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, SystemTime};
 
-use api::v1::{ListServicesRequest, NewImage, UpdateImagesRequest};
-use client::Client;
+use api::v1::{ListKeysRequest, ListServicesRequest, NewImage, UpdateImagesRequest};
+use client::{Client, Endpoint};
 use engine::{CredentialSource, Engine, PullOptions, Reference};
 use follow::Store;
 use follow::tags::{self, NotUpdated};
 use model::{Platform, STACK_LABEL};
+use orchestrator::author::author_among;
 use orchestrator::following::TaggedService;
 use project::Runner;
 use sys::lock::{self, Lock};
@@ -37,13 +38,25 @@ pub(crate) fn services(
     let views = client
         .list_services(ListServicesRequest::default())?
         .services;
+    // A deploy key sees neither keys nor followers.
+    let authors = match invocation.endpoint() {
+        Endpoint::Key(_) => None,
+        _ => Some((client.list_keys(ListKeysRequest {})?.keys, store.load()?)),
+    };
+    let now = SystemTime::now().into();
+
     let mut tagged = Vec::new();
     for service in views.into_iter().filter_map(|view| view.service) {
         let stack = service.spec.labels.get(STACK_LABEL);
-        tagged.extend(TaggedService::of(
-            &service,
-            stack.map_or("", String::as_str),
-        ));
+        let Some(mut found) = TaggedService::of(&service, stack.map_or("", String::as_str)) else {
+            continue;
+        };
+        if let Some((keys, following)) = &authors
+            && author_among(keys, Some(following), &service.spec, now).is_err()
+        {
+            found.update_interval = None;
+        }
+        tagged.push(found);
     }
     Ok(tagged)
 }

@@ -16,7 +16,7 @@ use model::pinning::{repository, tagged};
 use model::{Service, ServiceSpec};
 use spec::Timestamp;
 
-pub use problems::{branch_problems, tag_problems, timer_problem};
+pub use problems::{author_problem, branch_problems, tag_problems, timer_problem};
 
 /// The reason that the history shows for the deployment of a tag's newer image.
 pub const AUTOMATIC_UPDATE: &str = "automatic update";

@@ -6,6 +6,8 @@ use diagnosis::{Advice, Kind, Problem, Subject};
 use model::following::{Follower, TagCheck};
 use spec::Timestamp;
 
+use crate::author::AuthorGone;
+
 /// After so many intervals, a repository that can't be read is a problem.
 const TOLERATED_CHECKS: u32 = 10;
 /// After this time, a registry that can't be asked is a problem.
@@ -74,6 +76,13 @@ pub fn branch_problems(
         problems.push(Problem::new(subject.clone(), Kind::Follow, cause).with_advice(advice));
     }
     problems
+}
+
+/// Returns the problem of a service whose automatic updates have ended with their author.
+pub fn author_problem(why: &AuthorGone, subject: Subject) -> Problem {
+    let cause = format!("gets no automatic updates: {why}");
+    let advice = "deploy it again with `minictl up -d` in the folder of its compose file, with or without its `pull_policy`";
+    Problem::new(subject, Kind::Follow, cause).with_advice(Advice::text(advice))
 }
 
 /// Returns what is to be said about the tag of a service, which is the `subject`. It runs the

@@ -17,6 +17,7 @@ use model::{DeployKey, ProjectFiles, ServiceSpec, StackSpec};
 use spec::Timestamp;
 use store::View;
 
+use crate::author::AUTHOR_LABEL;
 use crate::stack::{self, StackError};
 use ownership::{Owner, repository};
 
@@ -123,7 +124,12 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
     stack::check_name(view, &key.stack)?;
     stack::check_overlap(&key.stack, view.stacks().iter().map(|stack| &stack.name))?;
     check_allowances(&key.allowances)?;
-    let mut served = missing_now(view, &key);
+    allow_served(view, &mut key);
+    Ok(key)
+}
+
+fn allow_served(view: &View, key: &mut DeployKey) {
+    let mut served = missing_now(view, key);
     served.retain(|allowance| match allowance.strip_prefix("host=") {
         Some(host) => !Owner::new(view, &key.stack).shares_host(host),
         None => allowance.starts_with("port=") || allowance.starts_with("registry="),
@@ -131,7 +137,6 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
     key.allowances.extend(served);
     key.allowances.sort();
     key.allowances.dedup();
-    Ok(key)
 }
 
 /// Fails unless all of these are allowances.
@@ -173,6 +178,18 @@ pub fn check_spec(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), 
         missing => Err(KeyError::Missing(missing)),
     });
     checked.map_err(|error| addressed_to(key, error))
+}
+
+/// Checks whether the author of an automatic update may deploy the services that it changes.
+pub(crate) fn check_update(
+    view: &View,
+    mut author: DeployKey,
+    spec: &StackSpec,
+) -> Result<(), KeyError> {
+    if author.name == DeployKey::name_for_follower(&author.stack) {
+        allow_served(view, &mut author);
+    }
+    check_spec(view, &author, spec)
 }
 
 /// Refuses a very large stack that exceeds a quota of the key.
@@ -301,6 +318,8 @@ pub fn missing_now(view: &View, key: &DeployKey) -> Vec<String> {
 /// The allowances that a key lacks to deploy a specification, each with an object that needs it.
 pub fn missing(view: &View, key: &DeployKey, spec: &StackSpec) -> BTreeMap<String, String> {
     let mut needed = needs::of(view, spec);
+    // The managers set this label themselves, whatever a key sends.
+    needed.remove(&format!("label={AUTHOR_LABEL}"));
     needed.retain(|allowance, _| !allows(key, allowance));
     needed
 }

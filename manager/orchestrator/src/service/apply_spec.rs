@@ -12,7 +12,7 @@ use super::rollback::unfinished;
 use super::rolling::new_rollout;
 use super::slots::{SlotTasks, Slots, is_runnable};
 use crate::plan::Ids;
-use crate::{allocator, restart};
+use crate::{allocator, author, restart};
 
 /// The result of applying a specification.
 #[derive(Clone, Debug)]
@@ -281,7 +281,9 @@ fn before(known: &Service, spec: &ServiceSpec) -> ServiceSpec {
                 ports,
                 ..model::Revision::default()
             };
-            revision::returned_to(&tasks, &earlier.volumes, spec)
+            let mut before = revision::returned_to(&tasks, &earlier.volumes, spec);
+            author::copy_author(earlier, &mut before);
+            before
         }
         Some(earlier) => earlier.clone(),
         None => known.spec.clone(),

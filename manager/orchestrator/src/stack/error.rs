@@ -152,6 +152,14 @@ pub enum StackError {
         /// The stack.
         stack: String,
     },
+    /// The author of a service's automatic updates has no rights any more.
+    #[error("service `{service}` gets no automatic updates: {why}")]
+    NoUpdates {
+        /// The service.
+        service: String,
+        /// What has become of the author.
+        why: crate::author::AuthorGone,
+    },
     /// Its data can't be copied or returned.
     #[error(transparent)]
     Data(#[from] crate::release::Refusal),

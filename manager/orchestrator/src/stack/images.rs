@@ -8,7 +8,9 @@ use store::View;
 
 use super::{DeploymentPlan, StackError, deploy, records};
 use crate::allocator::INGRESS;
+use crate::author::author_of;
 use crate::following::{AUTOMATIC_UPDATE, is_updated_with};
+use crate::keys;
 use crate::plan::Ids;
 
 /// The image that the tag of a service refers to now.
@@ -22,11 +24,14 @@ pub struct NewImage {
     pub platforms: Vec<Platform>,
 }
 
-/// Plans the automatic update of services to new `images`, which are given by their names.
+/// Plans the automatic update of services to new `images`, which are given by their names. Each
+/// has the rights of whoever has deployed the service that asks for it.
 ///
 /// # Errors
 /// [`StackError::Busy`] if the stack is being deployed, or one of the services has changed since
-/// its tag was checked. Otherwise as [`deploy`](super::deploy()).
+/// its tag was checked. [`StackError::NoUpdates`] if that author is gone, and
+/// [`StackError::Service`] if it may not deploy what the update changes. Otherwise as
+/// [`deploy`](super::deploy()).
 pub fn update_images(
     view: &View,
     stack: &Stack,
@@ -57,10 +62,17 @@ pub fn update_images(
         });
         let service = service.ok_or_else(busy)?;
 
-        for other in &running {
-            if other.name == *name || is_updated_with(other, service, &running) {
-                updated.insert(other.name.clone(), with_image(other, new));
-            }
+        let changed = running
+            .iter()
+            .filter(|other| other.name == *name || is_updated_with(other, service, &running));
+        let changed = StackSpec {
+            name: stack.name.clone(),
+            services: changed.map(|other| with_image(other, new)).collect(),
+            ..StackSpec::default()
+        };
+        check_rights(view, service, &changed, now)?;
+        for other in changed.services {
+            updated.insert(other.name.clone(), other);
         }
     }
 
@@ -79,6 +91,24 @@ pub fn update_images(
         now,
         ids,
     )
+}
+
+/// Checks whether the author of a `service` may deploy the services that are `changed` for it.
+fn check_rights(
+    view: &View,
+    service: &ServiceSpec,
+    changed: &StackSpec,
+    now: Timestamp,
+) -> Result<(), StackError> {
+    match author_of(view, service, now) {
+        Ok(None) => Ok(()),
+        Ok(Some(author)) => keys::check_update(view, author, changed)
+            .map_err(|error| StackError::Service(error.to_string())),
+        Err(why) => Err(StackError::NoUpdates {
+            service: service.name.clone(),
+            why,
+        }),
+    }
 }
 
 fn with_image(service: &ServiceSpec, new: &NewImage) -> ServiceSpec {

@@ -11,6 +11,8 @@ use store::{Change, Transaction, View};
 use crate::plan::{Ids, Plan};
 use crate::{data, release, volumes};
 
+#[cfg(test)]
+mod author_tests;
 mod dependencies;
 #[cfg(test)]
 mod dependency_tests;
@@ -103,7 +105,20 @@ pub fn roll_back(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
-    plan_rollback(view, stack, to, false, now, ids)
+    plan_rollback(view, None, stack, to, false, now, ids)
+}
+
+/// Works like [`roll_back`] for a deploy key, which becomes the author of automatic updates. The
+/// caller checks whether the key may deploy the result.
+pub fn roll_back_as(
+    view: &View,
+    key: &model::DeployKey,
+    stack: &Stack,
+    to: Option<u64>,
+    now: Timestamp,
+    ids: Ids<'_>,
+) -> Result<DeploymentPlan, StackError> {
+    plan_rollback(view, Some(key), stack, to, false, now, ids)
 }
 
 /// Works like [`roll_back`], and also returns the volumes to the snapshots of that deployment.
@@ -124,11 +139,12 @@ pub fn roll_back_with_data(
             ..DeploymentPlan::default()
         });
     }
-    plan_rollback(view, stack, to, true, now, ids)
+    plan_rollback(view, None, stack, to, true, now, ids)
 }
 
 fn plan_rollback(
     view: &View,
+    key: Option<&model::DeployKey>,
     stack: &Stack,
     to: Option<u64>,
     with_data: bool,
@@ -220,6 +236,9 @@ fn plan_rollback(
         {
             warnings.push(format!("service `{}` keeps its current certificate and passwords; to use others, deploy them with `stack up`", service.name));
         }
+    }
+    if let Some(key) = key {
+        crate::author::set_author(view, key, &mut spec);
     }
     let mut plan = deploy::run(view, &spec, &origin, &reason, now, ids)?;
     plan.warnings.extend(warnings);

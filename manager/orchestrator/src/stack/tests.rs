@@ -68,7 +68,7 @@ pub(super) fn carry_on(cluster: &mut TestCluster) {
 }
 
 /// Records that the newest deployment has succeeded.
-fn succeed(cluster: &mut TestCluster) {
+pub(super) fn succeed(cluster: &mut TestCluster) {
     let newest = super::records::newest(&cluster.state, &known(cluster).id);
     let mut record = newest.expect("a deployment").clone();
     record.set_outcome(DeploymentOutcome::Succeeded);

@@ -4,7 +4,8 @@ use api::v1::UpdateFollowingReply;
 use diagnosis::{Problem, Subject};
 use model::Service;
 use model::following::Following;
-use orchestrator::following::{branch_problems, tag_problems};
+use orchestrator::author::author_of;
+use orchestrator::following::{author_problem, branch_problems, tag_problems};
 use spec::Timestamp;
 use store::{Change, View};
 use tonic::Status;
@@ -59,6 +60,10 @@ pub(super) fn of_branches(view: &View, now: Timestamp) -> Vec<Problem> {
 
 /// Returns what is to be said about the tag of a service's image.
 pub(super) fn of_tag(view: &View, service: &Service, now: Timestamp) -> Vec<Problem> {
+    if let Err(why) = author_of(view, &service.spec, now) {
+        return vec![author_problem(&why, service_subject(service))];
+    }
+
     let container = &service.spec.task.container;
     let known = view
         .following()

@@ -1,6 +1,6 @@
 //! What people ask of stacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use api::v1::planned_change::What;
@@ -9,6 +9,7 @@ use api::v1::{
     RollbackStackRequest, StackView, UpdateImagesRequest,
 };
 use model::{Config, Deployment, Secret, Stack, StackSpec};
+use orchestrator::author::{author_of, set_author};
 use orchestrator::data::{Adoption, AnonymousVolume};
 use orchestrator::exposure;
 use orchestrator::stack::{self, Contents, DeploymentPlan, StackError};
@@ -59,6 +60,9 @@ pub(crate) async fn deploy(
         let mut spec = spec.clone();
         stack::name_secrets(view, &mut spec, contents);
         keys::check_spec(view, key_id, &spec)?;
+        if let Some(key) = key {
+            set_author(view, key, &mut spec);
+        }
         Ok((with_auth(view, spec), contents))
     };
     if key_id.is_some() {
@@ -120,13 +124,13 @@ pub(crate) async fn roll_back(
     let to = (request.to != 0).then_some(request.to);
     carry_out(manager, request_id, request.plan, &request.stack, |view| {
         let known = find(view.stacks(), &request.stack)?;
-        let decide = if request.with_data {
-            stack::roll_back_with_data
-        } else {
-            stack::roll_back
+        let ids = &mut identity::new_id;
+        let planned = match key_id.map(|id| keys::valid(view, id)).transpose()? {
+            Some(key) => stack::roll_back_as(view, key, known, to, now(), ids),
+            None if request.with_data => stack::roll_back_with_data(view, known, to, now(), ids),
+            None => stack::roll_back(view, known, to, now(), ids),
         };
-        let mut plan = decide(view, known, to, now(), &mut identity::new_id)
-            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        let mut plan = planned.map_err(|error| Status::failed_precondition(error.to_string()))?;
         // Somebody with more rights may have made the earlier deployment.
         if let Some(restored) = new_deployment(&mut plan.changes) {
             keys::check_spec(view, key_id, &restored.spec)?;
@@ -160,15 +164,29 @@ pub(crate) async fn update_images(
         super::storage::refresh_for_stack(manager, &newest.spec).await?;
     }
 
-    carry_out(manager, request_id, false, &request.stack, |view| {
+    let update = carry_out(manager, request_id, false, &request.stack, |view| {
         let known = find(view.stacks(), &request.stack)?;
         let planned = stack::update_images(view, known, &images, now(), &mut identity::new_id);
         planned.map_err(|error| match error {
-            StackError::Busy(_) => Status::aborted(error.to_string()),
+            StackError::Busy(_) | StackError::NoUpdates { .. } => {
+                Status::aborted(error.to_string())
+            }
             _ => Status::failed_precondition(error.to_string()),
         })
-    })
-    .await
+    });
+    actor::scope(update_actor(&view, images.keys()), update).await
+}
+
+/// Returns the actor of an automatic update: the authors of the services with these names.
+fn update_actor<'a>(view: &View, names: impl Iterator<Item = &'a String>) -> String {
+    let mut actors = BTreeSet::new();
+    for service in names.filter_map(|name| view.services().named(name)) {
+        actors.insert(match author_of(view, &service.spec, now()) {
+            Ok(Some(key)) => format!("key {}", key.name),
+            _ => actor::current(),
+        });
+    }
+    actors.into_iter().collect::<Vec<_>>().join(", ")
 }
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<StackView, Status> {

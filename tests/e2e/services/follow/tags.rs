@@ -44,6 +44,35 @@ fn a_stack_updates_the_service_that_has_asked_for_it() {
 }
 
 #[test]
+fn automatic_updates_end_with_the_key_or_follower_that_has_deployed_them() {
+    let script = r#"
+        NAME=${IMAGE%/*}/web:1
+        release() { printf 'FROM %s\nENV RELEASE=%s' $IMAGE $1 | minictl build -q -t $NAME --push -; }
+        has() { prints RELEASE=$1 minictl compose exec -T web env; }
+        stays() { sleep 12; has $1; prints 'by hand' minictl outdated; prints "$2" problems; }
+        last() { minictl compose history --format '{{.Reason}} by {{.By}}'; }
+        cat >compose.yaml <<END
+services:
+  web: {image: '$NAME', init: true, command: sleep 9999, pull_policy: every_1s, deploy: {update_config: {monitor: 100ms}}}
+END
+        release 1; key=$(minictl key create --stack shop $ALLOW ci)
+        MINI_HOST= MINI_KEY=$key minictl up -d --wait
+        release 2; eventually has 2; prints 'automatic update by key ci' last
+
+        # An administrator who changes one setting doesn't become the author.
+        minictl service update -q --label-add team=a shop_web
+        minictl key rm ci; release 3; stays 2 revoked
+
+        create_forge; push first; minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
+        minictl follow now shop; eventually minictl doctor
+        release 4; eventually has 4; prints 'automatic update by key follower.shop' last
+        minictl follow rm shop; release 5; stays 4 followed
+
+        minictl up -d --wait; eventually has 5; eventually minictl doctor"#;
+    as_stack(script);
+}
+
+#[test]
 fn a_tag_that_has_not_moved_costs_no_download_of_a_manifest() {
     let script = r#"
         echo "services: {web: {image: '$IMAGE', init: true, command: sleep 9999}}" >compose.yaml
