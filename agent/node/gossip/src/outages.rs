@@ -2,6 +2,7 @@
 //! repeats that for as long as it is true. So a lost message needs no special handling.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// Begins each message. No SWIM message begins this way.
@@ -20,26 +21,26 @@ pub(crate) fn messages(tasks: &[String]) -> impl Iterator<Item = Vec<u8>> {
         .map(|tasks| [MARK, tasks.join(" ").as_bytes()].concat())
 }
 
-/// When each task was last announced.
+/// When each task was last announced, by the address of the sender and the ID of the task.
 #[derive(Default)]
-pub(crate) struct Outages(BTreeMap<String, Duration>);
+pub(crate) struct Outages(BTreeMap<(IpAddr, String), Duration>);
 
 impl Outages {
     /// Returns whether the message is an announcement.
-    pub(crate) fn receive(&mut self, message: &[u8], now: Duration) -> bool {
+    pub(crate) fn receive(&mut self, from: IpAddr, message: &[u8], now: Duration) -> bool {
         let Some(tasks) = message.strip_prefix(MARK) else {
             return false;
         };
         if self.0.len() < MAX_TASKS {
             let tasks = String::from_utf8_lossy(tasks);
             self.0
-                .extend(tasks.split(' ').map(|task| (task.to_owned(), now)));
+                .extend(tasks.split(' ').map(|task| ((from, task.to_owned()), now)));
         }
         true
     }
 
-    /// The tasks that were announced recently.
-    pub(crate) fn current(&mut self, now: Duration) -> BTreeSet<String> {
+    /// The tasks that were announced recently, each after the address of its sender.
+    pub(crate) fn current(&mut self, now: Duration) -> BTreeSet<(IpAddr, String)> {
         self.0.retain(|_, at| now < *at + LIFETIME);
         self.0.keys().cloned().collect()
     }
@@ -53,13 +54,15 @@ mod tests {
     fn announcements_fit_into_datagrams_and_expire() {
         use crate::wire::{MAX_DATAGRAM, SEAL, mentioned_nodes};
         let tasks: Vec<_> = (0..100).map(|number| format!("{number:025}")).collect();
+        let from = IpAddr::from([10, 0, 0, 1]);
         let mut outages = Outages::default();
         for message in messages(&tasks) {
             assert!(message.len() + SEAL <= MAX_DATAGRAM);
             assert_eq!(mentioned_nodes(&message), None);
-            assert!(outages.receive(&message, Duration::ZERO));
+            assert!(outages.receive(from, &message, Duration::ZERO));
         }
-        assert_eq!(Vec::from_iter(outages.current(LIFETIME / 2)), tasks);
+        let expected: BTreeSet<_> = tasks.into_iter().map(|task| (from, task)).collect();
+        assert_eq!(outages.current(LIFETIME / 2), expected);
         assert!(outages.current(LIFETIME).is_empty());
     }
 }

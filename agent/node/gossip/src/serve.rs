@@ -167,9 +167,23 @@ impl Gossip {
         }
     }
 
-    /// The IDs of the tasks that other nodes have announced in the last few seconds.
-    pub fn outages(&self) -> BTreeSet<String> {
-        self.shared.outages().current(self.shared.now())
+    /// The IDs of the tasks that other nodes have announced in the last few seconds, by the ID of
+    /// the node at the sender's address.
+    pub fn outages(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let announced = self.shared.outages().current(self.shared.now());
+        let nodes = self.shared.core().live_nodes();
+        let nodes: BTreeMap<IpAddr, String> = nodes
+            .into_iter()
+            .map(|(address, node)| (address.ip().to_canonical(), node))
+            .collect();
+
+        let mut outages: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (from, task) in announced {
+            if let Some(node) = nodes.get(&from.to_canonical()) {
+                outages.entry(node.clone()).or_default().insert(task);
+            }
+        }
+        outages
     }
 
     /// Sets the ports and links that are tested from now on.
@@ -258,7 +272,7 @@ async fn receive(shared: Arc<Shared>) {
     let mut datagram = vec![0; usize::from(u16::MAX)];
     loop {
         // The error may belong to an earlier message that could not be delivered.
-        let Ok((length, _)) = shared.udp.recv_from(&mut datagram).await else {
+        let Ok((length, from)) = shared.udp.recv_from(&mut datagram).await else {
             continue;
         };
         let sealed = datagram.get(..length).unwrap_or_default();
@@ -268,7 +282,7 @@ async fn receive(shared: Arc<Shared>) {
             let actions = shared.paths().receive(now, message);
             carry_out(&shared, actions).await;
         } else if let Some(message) = opened
-            && !shared.outages().receive(&message, now)
+            && !shared.outages().receive(from.ip(), &message, now)
         {
             let latest = since_1970(MAX_CLOCK_SKEW);
             shared.core().receive(now, latest, &message);

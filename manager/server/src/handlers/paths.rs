@@ -88,7 +88,7 @@ pub(super) fn problems(view: &View, measured: &Measurements, node: &Node) -> Vec
 
 /// Returns the IDs of the nodes that must get no new tasks, so that the tasks of all others reach
 /// each other. A broken path has two ends, and only one has to go: the node with the most broken
-/// paths, or else the one that has joined last.
+/// paths, or else the one that has joined last. It stays if only one worker says so.
 pub(crate) fn cut_off(view: &View, measured: &Measurements) -> BTreeSet<String> {
     let mut broken: Vec<[&Node; 2]> = Vec::new();
     for node in view.nodes().iter() {
@@ -110,15 +110,37 @@ pub(crate) fn cut_off(view: &View, measured: &Measurements) -> BTreeSet<String> 
     loop {
         let touches = |ends: &[&Node; 2], node: &Node| ends.iter().any(|end| end.id == node.id);
         let worst = broken.iter().flatten().copied().max_by_key(|node| {
-            let count = broken.iter().filter(|ends| touches(ends, node)).count();
+            let count = other_ends(&broken, node).len();
             (count, node.meta.created_at, Reverse(&node.id))
         });
         let Some(worst) = worst else {
             return cut_off;
         };
+        if is_confirmed(&broken, worst) {
+            cut_off.insert(worst.id.clone());
+        }
         broken.retain(|ends| !touches(ends, worst));
-        cut_off.insert(worst.id.clone());
     }
+}
+
+/// Returns the IDs of the nodes to which a node has a broken path, in either direction.
+fn other_ends<'a>(broken: &[[&'a Node; 2]], node: &Node) -> BTreeSet<&'a str> {
+    let mut others = BTreeSet::new();
+    for &[from, to] in broken {
+        if from.id == node.id {
+            others.insert(to.id.as_str());
+        } else if to.id == node.id {
+            others.insert(from.id.as_str());
+        }
+    }
+    others
+}
+
+/// Returns whether the node itself, a manager or two workers report a broken path of a node.
+fn is_confirmed(broken: &[[&Node; 2]], node: &Node) -> bool {
+    let is_trusted =
+        |[from, to]: &[&Node; 2]| from.id == node.id || (to.id == node.id && from.member.is_some());
+    broken.iter().any(is_trusted) || other_ends(broken, node).len() > 1
 }
 
 /// Returns whether a node is expected to exchange packets with the others.
@@ -239,7 +261,7 @@ mod tests {
 
     use super::*;
 
-    /// Three nodes with these addresses, which have joined in their order.
+    /// Three nodes with these addresses, which have joined in their order. The first is a manager.
     fn view(addresses: [&str; 3], has_wireguard: bool) -> View {
         let mut state = State::default();
         let cluster = Cluster {
@@ -253,6 +275,7 @@ mod tests {
                 id: format!("n{number}"),
                 ..Node::default()
             };
+            node.member = (number == 1).then(Default::default);
             node.description.hostname = format!("node{number}");
             node.description.feature_level = model::FEATURE_LEVEL;
             node.description.tunnel_key = if has_wireguard {
@@ -326,6 +349,25 @@ mod tests {
             &[("n1", "n3", Fault::UdpPort(TUNNEL_PORT))],
             &["n3"],
         );
+    }
+
+    #[test]
+    fn the_word_of_one_worker_cuts_off_no_other_node() {
+        let closed = Fault::OverlayPort(VXLAN_PORT);
+        for (reports, expected) in [
+            (&[("n2", "n3")][..], &[][..]),
+            (&[("n2", "n3"), ("n2", "n3")], &[]),
+            (&[("n2", "n3"), ("n2", "n3"), ("n2", "n1")], &["n2"]),
+            (&[("n2", "n3"), ("n3", "n2")], &["n3"]),
+            (&[("n2", "n3"), ("n1", "n3")], &["n3"]),
+            (&[("n3", "n2")], &["n3"]),
+        ] {
+            let faults = reports.iter().map(|&(from, to)| (from, to, closed));
+            let measured = measured(&faults.collect::<Vec<_>>());
+            let found = cut_off(&view(PRIVATE, true), &measured);
+            let found: Vec<String> = found.into_iter().collect();
+            assert_eq!(found, expected, "{reports:?}");
+        }
     }
 
     #[test]

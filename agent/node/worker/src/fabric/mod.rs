@@ -66,8 +66,8 @@ pub struct NodeHints {
     pub unreachable: BTreeSet<String>,
     /// Nodes that don't answer, while this one has no manager that could remove their tasks.
     pub down: BTreeSet<String>,
-    /// Single tasks that don't serve, according to nodes that can't tell the managers.
-    pub tasks: BTreeSet<String>,
+    /// Single tasks that don't serve, by the node that says so because it can't tell the managers.
+    pub tasks: BTreeMap<String, BTreeSet<String>>,
     /// Nodes that answer this one, while the packets of tasks are lost between the two.
     pub broken: BTreeSet<String>,
     /// The round trips to the nodes that are not close by.
@@ -75,6 +75,14 @@ pub struct NodeHints {
 }
 
 impl NodeHints {
+    /// Returns whether a task's own node says that it doesn't serve. Another node could use such a
+    /// claim to draw the connections to its own tasks.
+    fn is_announced(&self, task: &Endpoint) -> bool {
+        self.tasks
+            .get(&task.node_id)
+            .is_some_and(|tasks| tasks.contains(&task.task_id))
+    }
+
     /// Returns whether packets for the tasks on a node would be lost.
     fn is_out_of_reach(&self, node_id: &str) -> bool {
         self.unreachable.contains(node_id) || self.broken.contains(node_id)
@@ -98,7 +106,7 @@ impl AssignedState {
         let mut corrected = self.clone();
         for service in corrected.endpoints.values_mut() {
             // Tasks come first, because a silent node may only have lost its daemon.
-            avoid(service, |task| self.hints.tasks.contains(&task.task_id));
+            avoid(service, |task| self.hints.is_announced(task));
             avoid(service, |task| self.hints.down.contains(&task.node_id));
         }
         corrected.desired(own_id)

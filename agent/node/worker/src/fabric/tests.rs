@@ -124,6 +124,16 @@ fn fabric(surroundings: &AssignedState, own: &str) -> Fabric {
 }
 
 #[test]
+fn only_its_own_node_can_announce_that_a_task_does_not_serve() {
+    for (sender, stays_ready) in [("b", false), ("new", true)] {
+        let mut state = assigned_state(|_, _| {});
+        state.hints.tasks = [(sender.to_owned(), ["2".to_owned()].into())].into();
+        let backend = &fabric(&state, "a").services["s1"].backends["2"];
+        assert_eq!(backend.ready, stays_ready, "{sender}");
+    }
+}
+
+#[test]
 fn the_kernel_gets_nodes_networks_and_services() {
     let all = assigned_state(|_, _| {});
     let told = fabric(&all, "a");
