@@ -255,6 +255,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "docker-objects",
             "dockerfile",
             "engine",
+            "fabric",
             "follow",
             "identity",
             "lab",

@@ -188,6 +188,41 @@ fn only_the_kernel_of_a_node_sends_on_the_overlay() {
 }
 
 #[test]
+fn a_flushed_node_refuses_strangers_without_its_daemon() {
+    let cluster = tests::cluster_with_client!(1, 1);
+    cluster.serve(
+        "web",
+        "graceful",
+        "--constraint node.hostname==node1 -p 3001:80",
+    );
+    let node = cluster.address("node1");
+    let stranger = cluster.client.as_str();
+    cluster
+        .on("node1", ["node", "rm", "--force", stranger])
+        .ok();
+    cluster.lab("kill", [stranger]).ok();
+    let script = "nft flush ruleset; ip link del mini-vx 2>/dev/null || true";
+    cluster.sh(stranger, script).ok();
+    cluster.eventually("node1 does not accept the removed node", || {
+        let hosts = cluster.sh("node1", "nft list set ip mini-cluster hosts");
+        (!hosts.ok().stdout.contains(&cluster.address(stranger))).then_some(())
+    });
+
+    cluster.lab("pause", ["node1"]).ok();
+    for damage in ["flush ruleset", "flush table ip mini-cluster"] {
+        cluster.sh("node1", &format!("nft {damage}")).ok();
+        cluster.eventually("the published port answers again", || {
+            (cluster.get(&format!("http://{node}:3001/")).code == 0).then_some(())
+        });
+        cluster.sh("node1", COUNT).ok();
+        let ask = format!("{} ask udp/{node}:4789", program("probe"));
+        cluster.sh(stranger, &ask).ok();
+        assert_eq!(forged(&cluster), 0, "{damage}");
+    }
+    cluster.lab("unpause", ["node1"]).ok();
+}
+
+#[test]
 fn the_ports_of_one_service_stop_no_other() {
     let cluster = tests::cluster_with_client!(1, 0);
     for network in ["calls", "shop"] {

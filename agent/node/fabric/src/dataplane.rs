@@ -139,12 +139,16 @@ impl Dataplane {
             return Ok(Vec::new());
         };
         let linked = self.links.resync(&programmed);
+        let refused_before = self.refused.clone();
         self.update_refused();
         let mut warnings = Vec::new();
         if self.tables.reconcile(self.desired_tables(&programmed))? {
             warnings.push(format!(
                 "nftables table {CLUSTER_TABLE} was changed or flushed by another program: it is written again"
             ));
+        }
+        if self.refused != refused_before {
+            self.store_snapshot()?;
         }
         self.pass_firewalls()?;
         // This host may have got another address.
@@ -199,6 +203,8 @@ impl Dataplane {
         let removed = self.tables.remove();
         let unlinked = self.links.remove();
         Snapshot::remove(&self.snapshot_file)?;
+        // For as long as the snapshot was there, `restore_tables` could bring them back.
+        let removed = removed.and(self.tables.remove());
         self.networks
             .open_ports(network::Ingress::Cluster, &BTreeSet::new())?;
         removed.and(unlinked)?;
@@ -325,13 +331,14 @@ impl Dataplane {
         let snapshot = Snapshot {
             fabric: fabric.clone(),
             withdrawn: self.withdrawn.clone(),
+            refused: self.refused.clone(),
         };
         snapshot.store(&self.snapshot_file)
     }
 }
 
 /// A fabric without some backends.
-fn without(fabric: &Fabric, withdrawn: &[String]) -> Fabric {
+pub(crate) fn without(fabric: &Fabric, withdrawn: &[String]) -> Fabric {
     let withdrawn: BTreeSet<&str> = withdrawn.iter().map(String::as_str).collect();
     let mut fabric = fabric.clone();
     for service in fabric.services.values_mut() {
@@ -356,7 +363,7 @@ fn dead_here(fabric: &Fabric, withdrawn: &[String]) -> BTreeSet<IpAddr> {
 }
 
 /// A fabric without networks that are not routed: their addresses are used for something else here.
-fn routed(fabric: &Fabric, refused: &BTreeSet<String>) -> Fabric {
+pub(crate) fn routed(fabric: &Fabric, refused: &BTreeSet<String>) -> Fabric {
     let mut fabric = fabric.clone();
     fabric.networks.retain(|id, _| !refused.contains(id));
     for service in fabric.services.values_mut() {

@@ -1,6 +1,7 @@
 //! What was programmed last, on disk until reboot. A restarted daemon knows from it what is in the
 //! kernel, and keeps it up before any manager has answered.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -22,6 +23,9 @@ pub(crate) struct Snapshot {
     pub(crate) fabric: Fabric,
     /// Backends that died on this host, the oldest first.
     pub(crate) withdrawn: Vec<String>,
+    /// Networks that are not routed here.
+    #[serde(default)]
+    pub(crate) refused: BTreeSet<String>,
 }
 
 impl Snapshot {
@@ -64,6 +68,7 @@ mod tests {
             let snapshot = Snapshot {
                 fabric: table::samples::three_hosts(),
                 withdrawn,
+                refused: BTreeSet::new(),
             };
             snapshot.store(&path).unwrap();
             assert_eq!(Snapshot::load(&path).unwrap(), Some(snapshot));

@@ -135,6 +135,21 @@ impl Tables {
         Ok(changed)
     }
 
+    /// Writes those of the wanted tables that have no rules in the kernel.
+    pub(crate) fn restore_flushed(&mut self, wanted: DesiredTables) -> Result<()> {
+        for mut table in [wanted.ip].into_iter().chain(wanted.ip6) {
+            let flushed = Table {
+                sets: Vec::new(),
+                chains: Vec::new(),
+                ..table
+            };
+            if self.nft.holds(&flushed)? {
+                self.write(None, &mut table, Duration::ZERO)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Deletes the tables.
     pub(crate) fn remove(&mut self) -> Result<()> {
         self.known = None;
