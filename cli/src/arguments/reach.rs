@@ -263,6 +263,7 @@ mod tests {
                 "alert set --webhook @a --heartbeat https://b",
                 r#"[SmallFile("a")]"#,
             ),
+            ("volume create -o o=@a -o device=@b", r#"[SmallFile("a")]"#),
             ("certificate settings --ca-file a", r#"[SmallFile("a")]"#),
             ("compose ls", "[]"),
         ] {

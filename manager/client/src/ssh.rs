@@ -119,13 +119,23 @@ fn program() -> Command {
 
 /// The arguments that name a destination. No option can follow them.
 fn destination(host: &str) -> Vec<String> {
-    let (name, port) = split_port(host);
+    let host = without_password(host);
+    let (name, port) = split_port(&host);
     let mut arguments = Vec::new();
     if let Some(port) = port {
         arguments.extend(["-p".to_owned(), port.to_owned()]);
     }
     arguments.extend(["--".to_owned(), name]);
     arguments
+}
+
+/// Removes the password from `USER:PASSWORD@HOST`. ssh can't use it, and all users of this machine
+/// could read it for as long as the connection stays open.
+fn without_password(host: &str) -> String {
+    match host.rsplit_once('@') {
+        Some((login, server)) => format!("{}@{server}", login.split(':').next().unwrap_or(login)),
+        None => host.to_owned(),
+    }
 }
 
 /// The socket of the shared connection to a destination; `None` if it can't be shared.
@@ -269,6 +279,15 @@ mod tests {
         ] {
             assert_eq!(with_host_name(host, name).as_deref(), expected);
         }
+    }
+
+    #[test]
+    fn ssh_gets_no_password_as_an_argument() {
+        assert_eq!(
+            destination("me:w@rd@prod:22"),
+            ["-p", "22", "--", "me@prod"]
+        );
+        assert_eq!(destination("me@[fd00::1]"), ["--", "me@fd00::1"]);
     }
 
     #[test]

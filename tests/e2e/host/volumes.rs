@@ -267,6 +267,18 @@ fn anonymous_volumes_are_removed_with_their_container() {
 }
 
 #[test]
+fn the_password_of_a_file_server_can_be_read_from_a_file() {
+    let host = tests::host!();
+    host.write_file("login", "username=u,password=word\n");
+    host.script(
+        "minictl volume create -o type=cifs -o device=//files/data -o o=@login data >&2
+        minictl volume inspect -f {{.Options.o}} data; minictl volume rm data >&2",
+    )
+    .ok()
+    .prints("username=u,password=word");
+}
+
+#[test]
 fn a_volume_in_use_cannot_be_removed() {
     let mut host = tests::host!();
     let image = host.busybox();

@@ -1,8 +1,10 @@
 //! The credentials for a Git server among the secrets of a build. Their IDs are BuildKit's: see
-//! "Git authentication for remote contexts" in Docker's manual.
+//! "Git authentication for remote contexts" in Docker's manual. A URL can have a login too.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use dockerfile::without_password;
+use percent_encoding::percent_decode_str;
 
 use crate::error::{Error, Result};
 use crate::request::Request;
@@ -49,6 +51,46 @@ impl GitLogin {
     }
 }
 
+/// The user and the password in the URL of a repository.
+///
+/// Git gets them from a credential helper (gitcredentials(7)). It would store them if they stayed
+/// in the URL, and pass them to its own programs as an argument, also after `insteadOf`.
+pub(crate) struct UrlLogin {
+    /// The scheme, host and port of the only server that gets them.
+    pub(crate) origin: String,
+    /// The lines that the helper prints.
+    pub(crate) answer: String,
+}
+
+impl UrlLogin {
+    /// Splits an address into the one that Git may see, and its login.
+    pub(crate) fn split(address: &str) -> Result<(String, Option<UrlLogin>)> {
+        let public = without_password(address);
+        if public == address {
+            return Ok((public, None));
+        }
+        let invalid = |why: &str| Error::Invalid(format!("invalid Git URL {public}: {why}"));
+        let url = reqwest::Url::parse(address).map_err(|error| invalid(&error.to_string()))?;
+        if !matches!(url.scheme(), "http" | "https") {
+            return match url.password() {
+                Some(_) => Err(invalid("only HTTP takes a password; remove it")),
+                None => Ok((address.to_owned(), None)),
+            };
+        }
+
+        let user = percent_decode_str(url.username()).decode_utf8_lossy();
+        let password = percent_decode_str(url.password().unwrap_or_default()).decode_utf8_lossy();
+        if user.contains(char::is_control) || password.contains(char::is_control) {
+            return Err(invalid("its user and password must be one line of text"));
+        }
+        let login = UrlLogin {
+            origin: public.split('/').take(3).collect::<Vec<_>>().join("/"),
+            answer: format!("username={user}\npassword={password}\n"),
+        };
+        Ok((public, Some(login)))
+    }
+}
+
 /// Returns a secret without the line end that a file has.
 fn secret(request: &Request, id: &str) -> Result<Option<String>> {
     let Some(bytes) = request.secret(id)? else {
@@ -77,6 +119,26 @@ mod tests {
         }
         let login = GitLogin::find(address, &request)?;
         Ok(login.map(|login| format!("{}={}", login.setting, login.header)))
+    }
+
+    #[test]
+    fn git_gets_no_address_with_a_password() {
+        let (address, login) =
+            UrlLogin::split("https://ci:a%40b@example.org:8443/web.git").unwrap();
+        assert_eq!(address, "https://example.org:8443/web.git");
+        let login = login.unwrap();
+        assert_eq!(login.origin, "https://example.org:8443");
+        assert_eq!(login.answer, "username=ci\npassword=a@b\n");
+
+        for address in ["ssh://git@example.org/web.git", "git@example.org:web.git"] {
+            assert_eq!(UrlLogin::split(address).unwrap().0, address);
+        }
+        for address in [
+            "ssh://git:word@example.org/web.git",
+            "https://ci:a%0Ahost=b@example.org/web.git",
+        ] {
+            assert!(UrlLogin::split(address).is_err(), "{address}");
+        }
     }
 
     #[test]

@@ -12,15 +12,16 @@ use reqwest::header::LAST_MODIFIED;
 
 use crate::error::{Error, Result};
 use crate::files::Tree;
-use crate::git_login::GitLogin;
+use crate::git_login::{GitLogin, UrlLogin};
 use crate::progress::Running;
 use crate::request::Request;
 
 /// How long a server may be silent.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The variable in which Git gets a login, because all users can read its command line.
+/// The variables in which Git gets logins, because all users can read its command line.
 const LOGIN_VARIABLE: &str = "MINI_GIT_HEADER";
+const PASSWORD_VARIABLE: &str = "MINI_GIT_PASSWORD";
 
 /// Downloads a new file. As with Docker, its mode is 0600, and its time is that of `Last-Modified`,
 /// or else 1970.
@@ -119,10 +120,11 @@ pub(crate) fn check_out(
         operation: format!("check out {}", without_password(&source.address)),
         why: without_password(&why),
     };
-    let (address, settings) = git_settings(&source.address);
+    let (address, url_login) = UrlLogin::split(&source.address)?;
     let login = GitLogin::find(&address, request)?;
-    let git =
-        |arguments: &[&str]| git(directory, &settings, login.as_ref(), arguments).map_err(failed);
+    let git = |arguments: &[&str]| {
+        git(directory, url_login.as_ref(), login.as_ref(), arguments).map_err(failed)
+    };
     let whole_commit = source.checksum.as_deref().filter(|hash| hash.len() >= 40);
     let reference = source
         .reference
@@ -167,35 +169,26 @@ pub(crate) fn check_out(
     })
 }
 
-/// The address that Git may store, and the settings for each command (git-config(1)). A password is
-/// only in the settings, so neither the repository nor its submodules have it in a file.
-fn git_settings(address: &str) -> (String, Vec<String>) {
-    let mut settings = vec![
-        "http.lowSpeedLimit=1".to_owned(),
-        format!("http.lowSpeedTime={}", TIMEOUT.as_secs()),
-    ];
-    let public = without_password(address);
-    if !address.starts_with("http") || public == address {
-        return (address.to_owned(), settings);
-    }
-    let origin = |url: &str| url.split('/').take(3).collect::<Vec<_>>().join("/");
-    let private = origin(address).replace('=', "%3D");
-    settings.push(format!("url.{private}/.insteadOf={}/", origin(&public)));
-    (public, settings)
-}
-
 /// Runs `git`, and returns its output or its complaint.
 fn git(
     directory: &Path,
-    settings: &[String],
+    url_login: Option<&UrlLogin>,
     login: Option<&GitLogin>,
     arguments: &[&str],
 ) -> Result<String, String> {
-    // The later arguments may hold a URL with a password.
     sys::debug_log::child_process("git", arguments.first());
 
     let mut command = Command::new("git");
-    command.args(settings.iter().flat_map(|setting| ["-c", setting]));
+    command.args(["-c", "http.lowSpeedLimit=1"]);
+    command.args(["-c", &format!("http.lowSpeedTime={}", TIMEOUT.as_secs())]);
+    if let Some(UrlLogin { origin, answer }) = url_login {
+        // The empty value switches the host's helpers off, which would store the password.
+        let helper = format!(r#"!answer() {{ printf %s "${PASSWORD_VARIABLE}"; }}; answer"#);
+        for helper in ["", &helper] {
+            command.args(["-c", &format!("credential.{origin}.helper={helper}")]);
+        }
+        command.env(PASSWORD_VARIABLE, answer);
+    }
     if let Some(GitLogin { setting, header }) = login {
         command.arg(format!("--config-env={setting}={LOGIN_VARIABLE}"));
         command.env(LOGIN_VARIABLE, header);

@@ -38,7 +38,8 @@ pub(crate) struct CreateArgs {
     /// Add a label: KEY=VALUE
     #[arg(long = "label", value_name = "LABEL")]
     pub(crate) labels: Vec<String>,
-    /// Set a driver option: type=, device=, or o= for mount options
+    /// Set a driver option: type=, device=, or o= for mount options; o=@FILE reads those
+    /// from a file, which keeps a password off the command line
     #[arg(short, long = "opt", value_name = "OPTION")]
     pub(crate) options: Vec<String>,
     /// Name of the volume (default: a random name)

@@ -31,9 +31,14 @@ impl VolumeCommand {
             Self::Create(CreateArgs {
                 driver: _,
                 labels: _,
-                options: _,
+                options,
                 name: _,
-            }) => Reach::host(),
+            }) => {
+                let files = options
+                    .iter()
+                    .filter_map(|option| option.strip_prefix("o=@"));
+                Reach::host().naming(files.map(|path| FileArgument::SmallFile(path.into())))
+            }
             Self::Rm(RmArgs {
                 force: _,
                 node: _,

@@ -12,7 +12,16 @@ use crate::output::pairs;
 
 /// Creates the volume and prints its name.
 pub(crate) fn create(args: CreateArgs, invocation: &Invocation) -> Outcome {
-    let options: BTreeMap<String, String> = pairs(&args.options);
+    let mut options: BTreeMap<String, String> = pairs(&args.options);
+    if let Some(path) = options.get("o").and_then(|value| value.strip_prefix('@')) {
+        let text = invocation.caller.files().read_to_string(path.as_ref());
+        let text = text.map_err(|error| format!("read {path}: {error}"))?;
+        options.insert(
+            "o".to_owned(),
+            text.trim_end_matches(['\r', '\n']).to_owned(),
+        );
+    }
+
     let spec = VolumeSpec {
         labels: pairs(&args.labels),
         options: VolumeOptions::new(options).map_err(Failure::new)?,

@@ -203,9 +203,10 @@ fn a_git_url_may_have_a_query_and_its_password_is_stored_nowhere() {
     host.write_file(
         "server.py",
         r#"
-import base64, http.server as h
+import base64, os, http.server as h
 class Files(h.SimpleHTTPRequestHandler):
     def do_GET(self):
+        os.system('cat /proc/[0-9]*/cmdline >>command-lines 2>/dev/null')
         if self.headers['Authorization'] in ['Basic ' + base64.b64encode(user + b':s3cret').decode() for user in [b'ci', b'x-access-token']]:
             return super().do_GET()
         self.send_response(401); self.send_header('WWW-Authenticate', 'Basic'); self.end_headers()
@@ -230,6 +231,8 @@ h.test(Files, port=8000, bind='127.0.0.1')
     )
     .ok()
     .prints("tagged\ninner");
+    host.script("grep -aq remote-http command-lines").ok();
+    host.script("grep -aq s3cret command-lines").code(1);
     host.write_file(
         "context/Dockerfile",
         "FROM scratch\nADD --keep-git-dir http://127.0.0.1:8000/top.git /\n",

@@ -1,5 +1,11 @@
 //! Checks the table "Who holds which secret" of `docs/operations/security.md`.
 
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
 use tests::{Cluster, Output};
 
 use super::{call, deploy_key, sh};
@@ -34,7 +40,7 @@ fn search(script: &str) -> String {
     format!(
         r#"{{ set +e; {script}
         }} 2>&1 | tr -s '\0' '\n' | LC_ALL=C grep -aoFf marks |
-            sed "s,marked-,,; s,$(cat root-key),root-key,; s,$(cat token),manager-token," | sort -u"#
+            sed -f names.sed | sort -u"#
     )
 }
 
@@ -57,13 +63,46 @@ fn assert_marks(found: Output, expected: &str) {
     assert_eq!(found.ok().lines().join(" "), expected);
 }
 
+/// Returns the command lines that another user of the host sees during `work`. A process that ends
+/// between two polls is missed.
+fn command_lines_during(work: impl FnOnce()) -> BTreeSet<String> {
+    const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+    let (working, ended) = mpsc::channel::<()>();
+    let watcher = thread::spawn(move || {
+        let mut lines = BTreeSet::new();
+        while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            for entry in fs::read_dir("/proc").unwrap().flatten() {
+                if let Ok(line) = fs::read(entry.path().join("cmdline")) {
+                    lines.insert(String::from_utf8_lossy(&line).replace('\0', " "));
+                }
+            }
+        }
+        lines
+    });
+    work();
+    drop(working);
+    watcher.join().unwrap()
+}
+
 #[testkit::settings(tier = ci)]
 #[test]
 fn each_party_finds_only_its_own_marked_secrets() {
     let Some(cluster) = cluster(1, 2) else {
         return;
     };
-    let root = |script: &str| sh(&cluster, "node1", script);
+    let lines = command_lines_during(|| search_as_each_party(&cluster));
+
+    assert!(lines.iter().any(|line| line.contains(" monitor ")));
+    let marks = fs::read_to_string(cluster.host().path("marks")).unwrap();
+    for line in lines {
+        assert!(!marks.lines().any(|mark| line.contains(mark)), "{line}");
+    }
+}
+
+/// No script has a mark in its text, because that is a command line too.
+fn search_as_each_party(cluster: &Cluster) {
+    let root = |script: &str| sh(cluster, "node1", script);
     cluster.on("node3", "cluster leave").ok();
     cluster.host().write_file("stack.yml", STACK);
     root("mkdir -p store/volumes store/state").ok();
@@ -72,7 +111,7 @@ fn each_party_finds_only_its_own_marked_secrets() {
             "NAME={name} NODE={node} minictl stack up -c stack.yml {name}"
         ))
         .ok();
-        wait_for_volume(&cluster, &format!("{name}_data"), |row| {
+        wait_for_volume(cluster, &format!("{name}_data"), |row| {
             row["Status"] == "in use"
         });
         root(&format!("minictl volume backup {name}_data")).ok();
@@ -87,6 +126,7 @@ fn each_party_finds_only_its_own_marked_secrets() {
         minictl cluster join-token -q manager | sed 's/.*-//' >token
         minictl cluster backup -o state; grep -a -m1 -A2 'BEGIN PRIVATE KEY' state | tail -1 >root-key
         cat token root-key >marks
+        echo \"s,marked-,,; s,$(cat root-key),root-key,; s,$(cat token),manager-token,\" >names.sed
         for name in shop bank cluster; do printf \"marked-$name-%s\\n\" page variable secret password; done >>marks",
     )
     .ok();
@@ -97,7 +137,7 @@ fn each_party_finds_only_its_own_marked_secrets() {
         done; done",
         address("node1")
     );
-    assert_marks(sh(&cluster, "node3", &search(&visit)), "shop-page");
+    assert_marks(sh(cluster, "node3", &search(&visit)), "shop-page");
 
     let read_all = "sh -c 'cat /proc/*/environ; find / -path /proc -prune -o -path /sys -prune -o -type f -links 1 -exec cat {} +'";
     let in_task = search(&format!("minictl service exec shop_db {read_all}"));
@@ -110,12 +150,12 @@ fn each_party_finds_only_its_own_marked_secrets() {
         for name in shop_db bank_db; do minictl service inspect $name; minictl service logs $name; minictl why $name; done",
         call("$method")
     );
-    let reader = deploy_key(&cluster, "reader --read-only");
+    let reader = deploy_key(cluster, "reader --read-only");
     assert_marks(reader(&search(&questions)), "shop-variable");
 
     // The key mounts each secret that it may.
     let ci = deploy_key(
-        &cluster,
+        cluster,
         "ci --allow option=run --allow backup=$PWD/store/volumes",
     );
     let mount = format!(
@@ -127,27 +167,25 @@ fn each_party_finds_only_its_own_marked_secrets() {
     );
     let of_shop = "shop-page shop-password shop-secret shop-variable";
     assert_marks(ci(&search(&mount)), of_shop);
-    assert_marks(search_node(&cluster, "node2"), of_shop);
+    assert_marks(search_node(cluster, "node2"), of_shop);
 
-    let store = |password: &str| {
+    let store = |owner: &str| {
         root(&search(&format!(
-            "find store -type f -exec cat {{}} +
-            for repository in store/*/*; do RESTIC_PASSWORD={password} restic --no-cache -r $repository dump latest /; done"
+            "find store -type f -exec cat {{}} +; name={owner}
+            for repository in store/*/*; do RESTIC_PASSWORD=marked-$name-password restic --no-cache -r $repository dump latest /; done"
         )))
     };
     assert_marks(store("unknown"), "");
-    assert_marks(store("marked-shop-password"), "shop-page");
-    assert_marks(store("marked-cluster-password"), STATE);
+    assert_marks(store("shop"), "shop-page");
+    assert_marks(store("cluster"), STATE);
 
-    let token = root("minictl node rm --force node3 >&2; minictl cluster join-token -q manager")
-        .ok()
-        .text();
+    root("minictl node rm --force node3; minictl cluster join-token -q manager >join-token").ok();
     let join = format!(
-        "cluster join --witness --token {token} {}",
+        "minictl cluster join --witness --token-file join-token {}",
         address("node1")
     );
-    cluster.on("node3", join).ok();
+    sh(cluster, "node3", &join).ok();
     cluster.eventually("the witness has the whole state", || {
-        (search_node(&cluster, "node3").lines().join(" ") == STATE).then_some(())
+        (search_node(cluster, "node3").lines().join(" ") == STATE).then_some(())
     });
 }
