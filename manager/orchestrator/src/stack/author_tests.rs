@@ -83,7 +83,7 @@ fn automatic_updates_end_with_their_key() {
     deploy_as(&mut cluster, Some(&ci), web());
     update(&mut cluster).unwrap();
 
-    cluster.now = cluster.now + LIFE;
+    cluster.now += LIFE;
     assert_ended(&mut cluster, AuthorGone::Expired("ci".into()));
 
     // A new key with the same name is another author.
