@@ -32,7 +32,7 @@
 //! | What does a container inherit from the caller of `minictl`? | `detach.rs` |
 //! | When is a container unhealthy? | `monitor/health/` |
 //! | Which system calls may a container make? | `seccomp/` |
-//! | What confines the ingress and the backups? | `sandbox/` |
+//! | What confines the ingress, the backups and the readers of a commit? | `sandbox/` |
 //! | What is hidden below `/proc` and `/sys`? | `system_paths.rs` |
 //! | What keeps the network after a container has ended? | `monitor/linger.rs`, `agent/host/network/src/linger.rs` |
 

@@ -2,6 +2,7 @@
 //! moves there.
 
 use std::fs::File;
+use std::net::IpAddr;
 use std::os::fd::AsFd;
 
 use nix::errno::Errno;
@@ -10,7 +11,10 @@ use oci_spec::runtime::Linux;
 
 use crate::error::{Error, Result};
 use crate::sys::clone;
-use crate::sys::netlink::Netlink;
+use crate::sys::netlink::{Address, Netlink};
+
+/// The index of the loopback interface in every network namespace.
+const LOOPBACK: u32 = 1;
 
 /// An interface of the host that moves to the container.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,10 +52,16 @@ fn is_interface_name(name: &str) -> bool {
 
 /// Brings up the loopback interface of this process's network namespace.
 pub(crate) fn set_loopback_up() -> Result<()> {
-    const LOOPBACK: u32 = 1;
     Netlink::open()
         .and_then(|netlink| netlink.set_up(LOOPBACK))
         .map_err(Error::sys("bring up", "the loopback interface"))
+}
+
+/// Gives the loopback interface of this thread's network namespace another address.
+pub(crate) fn add_loopback_address(ip: IpAddr) -> Result<()> {
+    Netlink::open()
+        .and_then(|netlink| netlink.add_address(LOOPBACK, &Address::single(ip)))
+        .map_err(Error::sys("add the address", ip))
 }
 
 /// Brings up the loopback interface in the network namespace of process `pid`.

@@ -68,21 +68,18 @@ impl<Directory: AsFd> Root<Directory> {
     /// # Errors
     /// As [`Root::open`]. Anything but a regular file gives [`io::ErrorKind::InvalidInput`].
     pub fn open_file(&self, path: &Path) -> io::Result<File> {
+        // A device that has replaced the file after this check is not opened either.
         #[cfg(target_os = "linux")]
-        let flags = OFlag::O_PATH;
-        #[cfg(not(target_os = "linux"))]
-        let flags = OFlag::O_NONBLOCK | OFlag::O_NOCTTY;
-        let file = File::from(self.open(path, flags)?);
-        if !file.metadata()?.is_file() {
-            let why = "it is not a regular file";
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
-        }
-        #[cfg(target_os = "linux")]
-        let file = {
+        {
             use std::os::fd::AsRawFd;
-            File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))?
-        };
-        Ok(file)
+            let place = regular(self.open(path, OFlag::O_PATH)?)?;
+            match File::open(format!("/proc/self/fd/{}", place.as_raw_fd())) {
+                // A sandbox may have no /proc, and then has no devices either.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                opened => return opened,
+            }
+        }
+        regular(self.open(path, OFlag::O_NONBLOCK | OFlag::O_NOCTTY)?)
     }
 
     /// Reads a regular file of at most `limit` bytes.
@@ -150,6 +147,15 @@ impl<Directory: AsFd> Root<Directory> {
             }
         }
     }
+}
+
+fn regular(descriptor: OwnedFd) -> io::Result<File> {
+    let file = File::from(descriptor);
+    if !file.metadata()?.is_file() {
+        let why = "it is not a regular file";
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+    }
+    Ok(file)
 }
 
 /// Reads all that a source has.

@@ -17,9 +17,12 @@ const BASIC: &str = "brk madvise mremap munmap membarrier \
     poll ppoll pread64 read readv write writev \
     accept4 connect getpeername getsockname getsockopt recvfrom recvmsg sendmsg sendto setsockopt shutdown";
 
-/// Files, and what the C library needs to look up host names.
-const FILES: &str = "access faccessat faccessat2 open openat openat2 getdents64 getcwd readlink readlinkat \
-    fstatfs lstat newfstatat stat statfs statx \
+/// Finding and opening files.
+const READ_FILES: &str = "access faccessat faccessat2 open openat openat2 getdents64 getcwd readlink readlinkat \
+    fstatfs lstat newfstatat stat statfs statx";
+
+/// Changing files, and what the C library needs to look up host names.
+const WRITE_FILES: &str = "\
     link linkat mkdir mkdirat mknodat rename renameat renameat2 rmdir symlinkat unlink unlinkat \
     chmod fchmod fchmodat fchmodat2 fchown fchownat lchown umask utimensat \
     fgetxattr flistxattr fremovexattr fsetxattr getxattr lgetxattr listxattr llistxattr lremovexattr lsetxattr removexattr setxattr \
@@ -45,21 +48,21 @@ pub(super) fn allowed(role: &Role) -> LinuxSeccomp {
         rule.set_args(Some(arguments.flatten().copied().collect()));
         rule
     };
-    for family in [libc::AF_INET, libc::AF_INET6] {
-        rules.push(socket(family, libc::SOCK_STREAM));
-    }
+    let tcp = [libc::AF_INET, libc::AF_INET6].map(|family| socket(family, libc::SOCK_STREAM));
+    let no_new_code = with_bits("mmap mprotect", 2, libc::PROT_EXEC, 0);
     match role {
-        // It can't make new code.
-        Role::Proxy { .. } => rules.push(with_bits("mmap mprotect", 2, libc::PROT_EXEC, 0)),
-        Role::Archiver(_) => rules.extend([
-            allow(FILES),
+        Role::Proxy { .. } => rules.extend(tcp.into_iter().chain([no_new_code])),
+        Role::Reader { .. } => rules.extend([allow(READ_FILES), allow("chdir"), no_new_code]),
+        Role::Archiver(_) => rules.extend(tcp.into_iter().chain([
+            allow(READ_FILES),
+            allow(WRITE_FILES),
             allow("mmap mprotect"),
             socket(libc::AF_INET, libc::SOCK_DGRAM),
             socket(libc::AF_INET6, libc::SOCK_DGRAM),
             with_value("ioctl", 1, libc::FIONREAD),
             // Signal 0 only tells whether the owner of a lock still runs.
             with_value("kill", 1, 0),
-        ]),
+        ])),
     }
     let mut profile = LinuxSeccomp::default();
     profile.set_default_action(LinuxSeccompAction::ScmpActErrno);

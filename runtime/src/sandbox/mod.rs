@@ -3,8 +3,11 @@
 //!
 //! It is for our own programs that parse what strangers send. They open what they need, and then
 //! enter a sandbox before they start threads. Network and process IDs stay those of the host.
+//!
+//! The programs of others can't do that themselves. They are started in a [`ProgramSandbox`].
 
 mod calls;
+mod program;
 
 use std::fs::File;
 use std::os::fd::{AsFd, OwnedFd};
@@ -23,6 +26,7 @@ use crate::safefs::{self, Create, Root};
 use crate::sys::mount::{self, Change, attr};
 use crate::sys::{clone, process};
 use crate::{rootfs, seccomp};
+pub use program::{ConfinedProgram, ProgramSandbox};
 
 /// What a confined process is left with.
 #[derive(Debug)]
@@ -47,9 +51,17 @@ pub enum Role {
     /// It stays root, to copy files with any owner and attributes. It sees only these files, and
     /// can make connections.
     Archiver(Vec<SharedPath>),
+    /// It runs as this user and group, without capabilities. It can read one directory and use its
+    /// open descriptors, but makes no connection and starts no program.
+    Reader {
+        /// The ID of the user and the group.
+        id: u32,
+        /// The only files in its root.
+        directory: SharedPath,
+    },
 }
 
-/// A file or directory of the host that is in a sandbox, at the same path.
+/// A file or directory of the host that is in a sandbox.
 #[derive(Debug)]
 pub struct SharedPath {
     path: PathBuf,
@@ -65,6 +77,10 @@ pub enum Access {
     Read,
     /// It may also create, change and remove files.
     Write,
+    /// It may read, and run the programs there.
+    Execute,
+    /// It may use the device there.
+    Device,
 }
 
 /// What an archiver needs to read and restore any file. Only `CAP_SYS_ADMIN` gives access to the
@@ -98,11 +114,20 @@ impl SharedPath {
     /// # Errors
     /// It doesn't exist, or the process may not mount.
     pub fn open(path: &Path, access: Access) -> Result<SharedPath> {
-        SharedPath::new(path, open_path(path)?, access)
+        SharedPath::open_as(path, path, access)
+    }
+
+    /// Shares what the path `source` leads to, under the name `path`.
+    ///
+    /// # Errors
+    /// It doesn't exist, or the process may not mount.
+    pub fn open_as(source: &Path, path: &Path, access: Access) -> Result<SharedPath> {
+        SharedPath::new(path, open_path(source)?, access)
     }
 }
 
-/// Returns whether this process may mount. If not, a sandbox keeps its root and its user.
+/// Returns whether this process may mount. If not, a proxy or an archiver keeps its root and its
+/// user, and a reader can't enter its sandbox.
 ///
 /// # Errors
 /// Its capabilities can't be read.
@@ -116,6 +141,14 @@ pub fn can_change_root() -> Result<bool> {
 /// The kernel doesn't tell.
 pub fn host_memory() -> Result<u64> {
     kibibytes("/proc/meminfo", "MemTotal:").map(|size| size << 10)
+}
+
+/// Returns the bytes of memory that this process has written to.
+///
+/// # Errors
+/// The kernel doesn't tell.
+pub fn own_memory() -> Result<u64> {
+    kibibytes("/proc/self/status", "RssAnon:").map(|size| size << 10)
 }
 
 impl Sandbox {
@@ -132,7 +165,8 @@ impl Sandbox {
         if let Some(size) = self.file_size {
             limit(Resource::Fsize, size)?;
         }
-        if can_change_root()? {
+        // A reader opens whatever path its input names, so only the new root protects the host.
+        if matches!(self.role, Role::Reader { .. }) || can_change_root()? {
             self.role.assume()?;
         }
         process::undumpable().map_err(Error::sys("make", "the process undumpable"))?;
@@ -149,19 +183,17 @@ impl Role {
     fn assume(self) -> Result<()> {
         match self {
             Role::Proxy { id } => {
-                change_root(Vec::new())?;
-                Sets::default().apply_bounding()?;
-                match process::set_user(id, id, &[]) {
-                    // A user namespace with a single user has no other one to become.
-                    Ok(()) | Err(Errno::EINVAL) => {}
-                    Err(errno) => return Err(Error::sys("become user", id)(errno)),
-                }
-                Sets::default().apply()
+                change_root(Vec::new(), &[])?;
+                become_user(id)
+            }
+            Role::Reader { id, directory } => {
+                change_root(vec![directory], &[])?;
+                become_user(id)
             }
             Role::Archiver(mut paths) => {
                 // Some calls take no descriptor, and get one by way of this directory.
                 paths.push(SharedPath::open(Path::new("/proc/self/fd"), Access::Read)?);
-                change_root(paths)?;
+                change_root(paths, &[])?;
                 let permitted = capabilities::permitted()?;
                 let (sets, _) = Sets::only(&ARCHIVER_CAPABILITIES).grantable(&permitted);
                 sets.apply_bounding()?;
@@ -171,16 +203,37 @@ impl Role {
     }
 }
 
-/// Moves to a new mount namespace, whose root is a read-only directory with only these paths.
-fn change_root(mut paths: Vec<SharedPath>) -> Result<()> {
+/// Changes the user and the group, and gives up all capabilities.
+fn become_user(id: u32) -> Result<()> {
+    Sets::default().apply_bounding()?;
+    match process::set_user(id, id, &[]) {
+        // A user namespace with a single user has no other one to become.
+        Ok(()) | Err(Errno::EINVAL) => {}
+        Err(errno) => return Err(Error::sys("become user", id)(errno)),
+    }
+    Sets::default().apply()
+}
+
+/// Moves to a new mount namespace, whose root is a read-only directory with only these `paths`, and
+/// with these `files` and their contents.
+fn change_root(mut paths: Vec<SharedPath>, files: &[(PathBuf, Vec<u8>)]) -> Result<()> {
     clone::unshare(libc::CLONE_NEWNS | libc::CLONE_NEWIPC)
         .map_err(Error::sys("make", "the namespaces of a sandbox"))?;
     let old_root = open_path(Path::new("/"))?;
     let private = MsFlags::MS_PRIVATE | MsFlags::MS_REC;
     mount::propagate(old_root.as_fd(), private).map_err(Error::sys("make private", "/"))?;
-    let options = ["nosuid", "nodev", "noexec", "size=64k", "mode=755"];
+    // Each file takes whole pages, which have up to 64 KiB.
+    let sizes = files.iter().map(|(_, content)| content.len() + (64 << 10));
+    let size = format!("size={}", sizes.sum::<usize>() + (64 << 10));
+    let options = ["nosuid", "nodev", "noexec", &size, "mode=755"];
     let root = Root::new(filesystem::private("tmpfs", &options)?);
     mount::attach(root.as_fd(), old_root.as_fd()).map_err(Error::sys("attach", "a new root"))?;
+
+    for (path, content) in files {
+        let file = root.find_or_create(path, Create::File)?;
+        std::fs::write(safefs::path_of(&file), content)
+            .map_err(Error::sys("write", path.display()))?;
+    }
 
     // A directory comes before those inside it.
     paths.sort_by(|one, other| one.path.cmp(&other.path));
@@ -198,6 +251,8 @@ fn change_root(mut paths: Vec<SharedPath>) -> Result<()> {
         let attributes = match shared.access {
             Access::Read => harmless | attr::RDONLY,
             Access::Write => harmless,
+            Access::Execute => attr::NOSUID | attr::NODEV | attr::RDONLY,
+            Access::Device => attr::NOSUID | attr::NOEXEC,
         };
         crate::mounts::attributes::set_on_tree(&shared.tree, attributes)?;
     }

@@ -110,7 +110,7 @@ pub(crate) fn enter(fd: BorrowedFd<'_>, flags: i32) -> Result<(), Errno> {
 /// Leaves for new namespaces `flags`.
 pub(crate) fn unshare(flags: i32) -> Result<(), Errno> {
     let flags = UnshareFlags::from_bits_retain(flags.cast_unsigned());
-    // SAFETY: callers pass only CLONE_NEW*, so all threads keep one table of descriptors.
+    // SAFETY: callers pass only CLONE_NEW* and CLONE_FS, so threads keep sharing their descriptors.
     unsafe { unshare_unsafe(flags) }.map_err(errno)
 }
 

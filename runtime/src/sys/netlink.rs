@@ -1,5 +1,6 @@
 //! The few requests of rtnetlink(7) that a runtime needs for network interfaces.
 
+use std::net::IpAddr;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
@@ -19,6 +20,22 @@ pub(crate) struct Netlink(OwnedFd);
 /// An IP address of an interface, as the kernel has described it.
 #[derive(Debug)]
 pub(crate) struct Address(Vec<u8>);
+
+impl Address {
+    /// Describes a single address, which can be used at once.
+    pub(crate) fn single(ip: IpAddr) -> Address {
+        let (family, octets) = match ip {
+            IpAddr::V4(ip) => (libc::AF_INET, ip.octets().to_vec()),
+            IpAddr::V6(ip) => (libc::AF_INET6, ip.octets().to_vec()),
+        };
+        let prefix_length = 8 * octets.len() as u8;
+
+        let mut bytes = vec![family as u8, prefix_length, libc::IFA_F_NODAD as u8];
+        bytes.resize(ADDRESS_HEADER, 0);
+        bytes.extend(attribute(libc::IFA_LOCAL, &octets));
+        Address(bytes)
+    }
+}
 
 impl Netlink {
     pub(crate) fn open() -> Result<Netlink, Errno> {
@@ -62,7 +79,7 @@ impl Netlink {
         Ok(all.into_iter().filter(wanted).map(Address).collect())
     }
 
-    /// Gives an interface the address of another one.
+    /// Gives an interface an address, such as that of another one.
     pub(crate) fn add_address(&self, index: u32, address: &Address) -> Result<(), Errno> {
         let (header, attributes) = address.0.split_at(ADDRESS_HEADER);
         let mut request = [&header[..4], &index.to_ne_bytes()].concat();

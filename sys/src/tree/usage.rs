@@ -22,6 +22,8 @@ pub struct Usage {
     pub disk: u64,
     /// The lengths of its regular files, in bytes.
     pub content: u64,
+    /// The number of its files, directories and links.
+    pub entries: u64,
 }
 
 /// Measures a file or a tree, without following symlinks. Files that are missing, or that are moved
@@ -75,6 +77,7 @@ impl Counter {
         let kind = stat.st_mode & libc::S_IFMT;
         let is_directory = kind == libc::S_IFDIR;
         if is_directory || stat.st_nlink < 2 || self.linked.insert((stat.st_dev, stat.st_ino)) {
+            self.usage.entries += 1;
             self.usage.disk += stat.st_blocks as u64 * 512;
             if kind == libc::S_IFREG {
                 // Sparse files can be longer than any disk.
