@@ -49,6 +49,28 @@ impl DeployKey {
     }
 }
 
+/// The parts of a build that can reach beyond its stack, if it runs on a manager for a deploy key.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
+pub struct BuildSpec {
+    /// The full name of its service.
+    #[prost(string, tag = "1")]
+    pub service: String,
+    /// The name under which the result is pushed to the cluster.
+    #[prost(string, optional, tag = "2")]
+    pub image: Option<String>,
+    /// The images that it pulls. Most are only known while it runs, and are checked then.
+    #[prost(string, repeated, tag = "3")]
+    pub base_images: Vec<String>,
+    /// The network of the manager that its steps join, such as `host` or `container:NAME`; `None`
+    /// if they have their own network, or none.
+    #[prost(string, optional, tag = "4")]
+    pub network: Option<String>,
+    /// The names of the resource limits that it sets, such as `nofile`.
+    #[prost(string, repeated, tag = "5")]
+    pub ulimits: Vec<String>,
+}
+
 /// Something of which a stack with a deploy key may only have so much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resource {

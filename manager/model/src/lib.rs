@@ -61,7 +61,7 @@ pub use gate::{GateWait, Latch};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
 pub use http::{HttpRules, Maintenance, ResponseCounts};
 pub use image::{ClusterImage, ImageBlob};
-pub use key::DeployKey;
+pub use key::{BuildSpec, DeployKey};
 pub use meta::Meta;
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{

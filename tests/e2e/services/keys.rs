@@ -174,7 +174,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
 }
 
 /// The methods that a key may call at all.
-const ANSWERED: &str = "Certificates CompareFiles CountRequests DeployStack FindLayers \
+const ANSWERED: &str = "Certificates CheckRights CompareFiles CountRequests DeployStack FindLayers \
     GetService GetStack ListImages ListProblems ListServices ListStacks ListTasks Logs \
     QueryHistory RollbackStack Run SetMaintenance Upload";
 

@@ -13,7 +13,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use model::key::Resource;
-use model::{DeployKey, ProjectFiles, ServiceSpec, StackSpec};
+use model::{BuildSpec, DeployKey, ProjectFiles, ServiceSpec, StackSpec};
 use spec::Timestamp;
 use store::View;
 
@@ -85,6 +85,12 @@ pub enum KeyError {
         entries = quotas::MAX_ENTRIES
     )]
     LargeService(String),
+    /// There are more builds than services, or a build has too many settings.
+    #[error(
+        "the builds are too large for a deploy key: each service may have one, with {} images or limits",
+        quotas::MAX_ENTRIES
+    )]
+    LargeBuilds,
 }
 
 fn quota_lines(exceeded: &BTreeMap<Resource, (u64, u64)>) -> String {
@@ -172,10 +178,28 @@ pub fn check_stack(key: &DeployKey, stack: &str, changes: bool) -> Result<(), Ke
 
 /// Checks whether a specification stays within what a key allows.
 pub fn check_spec(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), KeyError> {
+    check_with_builds(view, key, spec, &[])
+}
+
+/// Checks a specification like [`check_spec`], and the builds that a manager is to run for it.
+pub fn check_with_builds(
+    view: &View,
+    key: &DeployKey,
+    spec: &StackSpec,
+    builds: &[BuildSpec],
+) -> Result<(), KeyError> {
     check_stack(key, &spec.name, false)?;
-    let checked = check_quotas(view, key, spec).and_then(|()| match missing(view, key, spec) {
-        missing if missing.is_empty() => Ok(()),
-        missing => Err(KeyError::Missing(missing)),
+    if !quotas::builds_are_bounded(spec, builds) {
+        return Err(KeyError::LargeBuilds);
+    }
+
+    let checked = check_quotas(view, key, spec).and_then(|()| {
+        let missing = missing_with_builds(view, key, spec, builds);
+        if missing.is_empty() {
+            Ok(())
+        } else {
+            Err(KeyError::Missing(missing))
+        }
     });
     checked.map_err(|error| addressed_to(key, error))
 }
@@ -317,7 +341,16 @@ pub fn missing_now(view: &View, key: &DeployKey) -> Vec<String> {
 
 /// The allowances that a key lacks to deploy a specification, each with an object that needs it.
 pub fn missing(view: &View, key: &DeployKey, spec: &StackSpec) -> BTreeMap<String, String> {
-    let mut needed = needs::of(view, spec);
+    missing_with_builds(view, key, spec, &[])
+}
+
+fn missing_with_builds(
+    view: &View,
+    key: &DeployKey,
+    spec: &StackSpec,
+    builds: &[BuildSpec],
+) -> BTreeMap<String, String> {
+    let mut needed = needs::of(view, spec, builds);
     // The managers set this label themselves, whatever a key sends.
     needed.remove(&format!("label={AUTHOR_LABEL}"));
     needed.retain(|allowance, _| !allows(key, allowance));

@@ -1,4 +1,4 @@
-//! The allowances that a stack needs.
+//! The allowances that a stack needs, and the builds that a manager runs for it.
 //!
 //! No pattern here uses `..`, so a new field doesn't compile until somebody has decided whether it
 //! can reach beyond its stack. Text values are compared with lists of what is known to be harmless.
@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use model::http::{self, PLAIN_PORT, RouteOptions, TLS_PORT};
 use model::volume::BackupPolicy;
 use model::{
-    ConfigSpec, ContainerSpec, Dependency, EndpointSpec, FileReference, HttpRules, MountKind,
-    MountSpec, NetworkAttachment, NetworkSpec, PortProtocol, PortSpec, ProjectFiles, PublishMode,
-    STACK_LABEL, SecretSpec, ServiceSpec, StackSpec, TaskSpec, VolumePolicy,
+    BuildSpec, ConfigSpec, ContainerSpec, Dependency, EndpointSpec, FileReference, HttpRules,
+    MountKind, MountSpec, NetworkAttachment, NetworkSpec, PortProtocol, PortSpec, ProjectFiles,
+    PublishMode, STACK_LABEL, SecretSpec, ServiceSpec, StackSpec, TaskSpec, VolumePolicy,
 };
 use store::View;
 
-use super::ownership::{Labels, Owner, repository};
+use super::ownership::{Labels, Owner, registry_on_node, repository};
 use crate::allocator::{self, INGRESS};
 
 /// Default capabilities that are commonly added again after `cap_drop: [ALL]`.
@@ -26,7 +26,7 @@ const TMPFS_OPTIONS: &str = "exec gid mode nodev noexec nosuid ro rw size uid";
 const NETWORK_OPTIONS: &str = "mtu com.docker.network.driver.mtu";
 
 /// Maps each allowance to the first object that needs it.
-pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
+pub(super) fn of(view: &View, spec: &StackSpec, builds: &[BuildSpec]) -> BTreeMap<String, String> {
     let StackSpec {
         name,
         services,
@@ -71,6 +71,9 @@ pub(super) fn of(view: &View, spec: &StackSpec) -> BTreeMap<String, String> {
     {
         needs.object("config", name, needs.stack.has_config(name), labels);
     }
+    for build in builds {
+        needs.build(build);
+    }
     needs.found
 }
 
@@ -113,6 +116,38 @@ impl RequiredAllowances<'_> {
                 self.add("label", proxy);
             }
         }
+    }
+
+    /// Checks an image that a node looks up or pulls.
+    fn image(&mut self, image: &str) {
+        let image = repository(image);
+        if let Some(registry) = registry_on_node(&image) {
+            self.add("registry", registry);
+        }
+        self.add_unless(self.stack.may_run(&image), "image", &image);
+    }
+
+    fn build(&mut self, spec: &BuildSpec) {
+        let BuildSpec {
+            service,
+            image,
+            base_images,
+            network,
+            ulimits,
+        } = spec;
+
+        self.object = format!("the build of {service}");
+        if let Some(name) = image.as_deref().map(repository) {
+            self.add_unless(self.stack.has_image(&name), "push", &name);
+        }
+        for base_image in base_images {
+            self.image(base_image);
+        }
+        // The name is one of the manager's host, whatever stack it begins with.
+        if let Some(network) = network {
+            self.add("network", network);
+        }
+        self.add_unless(sets_only(ULIMITS, ulimits), "option", "ulimits");
     }
 
     fn network(&mut self, spec: &NetworkSpec) {
@@ -395,11 +430,7 @@ impl RequiredAllowances<'_> {
             sysctls: _,
         } = spec;
 
-        let image = repository(image);
-        if let Some(registry) = spec::tenant::registry_on_node(&image) {
-            self.add("registry", registry);
-        }
-        self.add_unless(self.stack.may_run(&image), "image", &image);
+        self.image(image);
         self.labels(labels, Some("mini.snapshot."));
 
         for mount in mounts {

@@ -4,6 +4,7 @@
 //! name belongs to the stack that it begins with.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use model::http::Site;
 use model::image::CLUSTER_PREFIX;
@@ -207,4 +208,27 @@ pub(super) fn repository(image: &str) -> String {
             .unwrap_or(name);
     }
     name.to_owned()
+}
+
+/// Returns the registry of an image if that is an address of the node itself or of its link. Nodes
+/// speak plain HTTP to those, so the name of an image would be a request to any of their services.
+pub(super) fn registry_on_node(image: &str) -> Option<&str> {
+    let (registry, _) = image.split_once('/')?;
+    let host = match registry.strip_prefix('[') {
+        Some(rest) => rest.split(']').next()?,
+        None => registry.split(':').next()?.trim_end_matches('.'),
+    };
+
+    let is_local = match host.parse().map(|address: IpAddr| address.to_canonical()) {
+        Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_link_local(),
+        Ok(IpAddr::V6(address)) => address.is_loopback() || address.is_unicast_link_local(),
+        // URLs have more ways to write an address, and all of these end in a number.
+        Err(_) => {
+            let last = host.rsplit('.').next()?;
+            let is_host = registry.contains(['.', ':']);
+            last == "localhost"
+                || (is_host && last.starts_with(|first: char| first.is_ascii_digit()))
+        }
+    };
+    is_local.then_some(registry)
 }

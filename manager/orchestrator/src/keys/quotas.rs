@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use model::key::Resource;
 use model::{
-    Config, DeployKey, MountKind, Resources, RolloutState, Secret, Service, ServiceMode,
+    BuildSpec, Config, DeployKey, MountKind, Resources, RolloutState, Secret, Service, ServiceMode,
     ServiceSpec, StackSpec, TaskSpec,
 };
 use prost::Message;
@@ -76,6 +76,13 @@ pub(super) fn check_service(key: &DeployKey, service: &ServiceSpec) -> Result<()
         }
     }
     Ok(())
+}
+
+/// Whether checking these builds is no more work than checking the services of their stack. A build
+/// that runs already is checked without its stack.
+pub(super) fn builds_are_bounded(spec: &StackSpec, builds: &[BuildSpec]) -> bool {
+    let is_small = |build: &BuildSpec| build.base_images.len() + build.ulimits.len() <= MAX_ENTRIES;
+    builds.len() <= spec.services.len().max(1) && builds.iter().all(is_small)
 }
 
 /// Returns the quota of a key that was created without one.

@@ -206,6 +206,42 @@ fn every_way_out_of_a_stack_needs_an_allowance() {
 }
 
 #[test]
+fn a_build_needs_the_same_allowances_as_a_service() {
+    let (view, spec) = (cluster(), spec("shop", ""));
+    let build = |image: &str, base: &str, network: Option<&str>, ulimit: &str| BuildSpec {
+        service: "shop_web".into(),
+        image: Some(image.into()),
+        base_images: vec![base.into()],
+        network: network.map(Into::into),
+        ulimits: vec![ulimit.into()],
+    };
+
+    let harmless = build("cluster.local/shop-web", "nginx", None, "nofile=9");
+    let check = |allowances, builds: &[BuildSpec]| {
+        check_with_builds(&view, &key("shop", allowances), &spec, builds)
+    };
+    assert_eq!(check("", std::slice::from_ref(&harmless)), Ok(()));
+    assert_eq!(
+        check("", &[harmless.clone(), harmless]),
+        Err(KeyError::LargeBuilds)
+    );
+
+    let outside = [build(
+        "cluster.local/shop-test-web",
+        "127.0.0.1:5000/base",
+        Some("shop_own"),
+        "rtprio=99",
+    )];
+    let expected =
+        "network=shop_own option=ulimits push=cluster.local/shop-test-web registry=127.0.0.1:5000";
+    let Err(KeyError::Missing(needed)) = check("", &outside) else {
+        panic!("the build is not refused for its allowances");
+    };
+    assert_eq!(needed.into_keys().collect::<Vec<_>>().join(" "), expected);
+    assert_eq!(check(expected, &outside), Ok(()));
+}
+
+#[test]
 fn an_allowance_covers_nothing_wider() {
     let view = cluster();
     let key = key(

@@ -102,6 +102,11 @@ impl Service for Control {
             .map(Response::new)
     }
 
+    /// An operator may do everything. Deploy keys get their answer from `for_keys`.
+    async fn check_rights(&self, _: Request<CheckRightsRequest>) -> Answer<CheckRightsReply> {
+        Ok(Response::new(CheckRightsReply {}))
+    }
+
     async fn compare_files(
         &self,
         request: Request<CompareFilesRequest>,

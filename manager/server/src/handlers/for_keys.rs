@@ -72,6 +72,7 @@ impl KeyApi {
         let path = request.uri().path().to_owned();
         Ok(match path.strip_prefix("/mini.v1.").unwrap_or_default() {
             "Control/DeployStack" => self.unary(request, Self::deploy).await,
+            "Control/CheckRights" => self.unary(request, Self::check_rights).await,
             "Control/RollbackStack" => self.unary(request, Self::roll_back).await,
             "Control/SetMaintenance" => self.unary(request, Self::set_maintenance).await,
             "Control/CompareFiles" => self.unary(request, Self::compare_files).await,
@@ -117,12 +118,10 @@ impl KeyApi {
         F: Future<Output = Result<A, Status>>,
     {
         let path = request.uri().path();
-        let (work, limit) = if path.ends_with("/DeployStack") || path.ends_with("/CompareFiles") {
+        let is_one_of = |methods: &[&str]| methods.iter().any(|method| path.ends_with(method));
+        let (work, limit) = if is_one_of(&["/DeployStack", "/CheckRights", "/CompareFiles"]) {
             (RequestClass::Deployment, api::MAX_MESSAGE_BYTES)
-        } else if ["/RollbackStack", "/SetMaintenance", "/QueryHistory"]
-            .iter()
-            .any(|method| path.ends_with(method))
-        {
+        } else if is_one_of(&["/RollbackStack", "/SetMaintenance", "/QueryHistory"]) {
             (RequestClass::Deployment, MAX_QUESTION_BYTES)
         } else {
             (RequestClass::Question, MAX_QUESTION_BYTES)
@@ -168,6 +167,18 @@ impl KeyApi {
             stacks::deploy(&self.manager, &id, Some(&self.key.id), request),
         )
         .await
+    }
+
+    async fn check_rights(
+        self,
+        request: Request<CheckRightsRequest>,
+    ) -> Result<CheckRightsReply, Status> {
+        let CheckRightsRequest { spec, builds } = request.into_inner();
+        let spec = spec.ok_or_else(|| Status::invalid_argument("no stack given"))?;
+        keys::check_stack(&self.key, &spec.name, true).map_err(status)?;
+
+        stacks::check_rights(&self.manager, &self.key.id, spec, &builds).await?;
+        Ok(CheckRightsReply {})
     }
 
     async fn roll_back(

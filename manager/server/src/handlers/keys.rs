@@ -112,7 +112,8 @@ pub(super) fn status(error: KeyError) -> Status {
         | KeyError::FollowerLacks(_)
         | KeyError::Quotas(..)
         | KeyError::Unlimited(..)
-        | KeyError::LargeService(_) => Code::PermissionDenied,
+        | KeyError::LargeService(_)
+        | KeyError::LargeBuilds => Code::PermissionDenied,
     };
     Status::new(code, error.to_string())
 }

@@ -8,7 +8,7 @@ use api::v1::{
     DeployStackReply, DeployStackRequest, ListStacksReply, PlannedChange, RemoveStackReply,
     RollbackStackRequest, StackView, UpdateImagesRequest,
 };
-use model::{Config, Deployment, Secret, Stack, StackSpec};
+use model::{BuildSpec, Config, Deployment, Secret, Stack, StackSpec};
 use orchestrator::author::{author_of, set_author};
 use orchestrator::data::{Adoption, AnonymousVolume};
 use orchestrator::exposure;
@@ -100,6 +100,21 @@ pub(crate) async fn deploy(
         Ok(plan)
     })
     .await
+}
+
+/// Fails unless the key with this ID may deploy a stack, and have these builds run on a manager.
+pub(crate) async fn check_rights(
+    manager: &Manager,
+    key_id: &str,
+    mut spec: StackSpec,
+    builds: &[BuildSpec],
+) -> Result<(), Status> {
+    let view = manager.read().await?;
+    let key = keys::valid(&view, key_id)?;
+    orchestrator::keys::check_size(&view, key, &spec).map_err(keys::status)?;
+
+    stack::name_secrets(&view, &mut spec, Contents::Compared);
+    orchestrator::keys::check_with_builds(&view, key, &spec, builds).map_err(keys::status)
 }
 
 fn adoption(requested: api::v1::Adoption) -> Adoption {

@@ -229,6 +229,7 @@ fn empty_image() -> Vec<u8> {
 /// Simulated nodes have no volumes, so these requests only have to reach a leader that says so.
 pub(super) async fn volumes(operator: &Operator<'_>) {
     send!(operator.list_volumes(ListVolumesRequest {}));
+    send!(operator.check_rights(CheckRightsRequest::default()));
     send!(operator.compare_files(CompareFilesRequest::default()));
 
     let volume = VolumeRequest {
