@@ -98,7 +98,12 @@ fn default_files(request: &Request) -> Vec<PathBuf> {
         let names = list.split(request.variable("COMPOSE_PATH_SEPARATOR").unwrap_or(":"));
         return names.map(|name| request.directory.join(name)).collect();
     }
-    for directory in project::base(request, &request.directory).ancestors() {
+    // If a directory has lost its file, the one above is that of another application.
+    let levels = if request.is_unattended { 1 } else { usize::MAX };
+    for directory in project::base(request, &request.directory)
+        .ancestors()
+        .take(levels)
+    {
         let first = |names: [&str; 4]| {
             let mut paths = names.into_iter().map(|name| directory.join(name));
             // A broken link must fail to load, or the command would act on another project.

@@ -13,6 +13,13 @@ pub(crate) struct LineError {
     pub(crate) message: String,
 }
 
+/// A variable that a line uses, and that has no value.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Unset {
+    pub(crate) line: usize,
+    pub(crate) name: String,
+}
+
 pub(crate) type Variables = BTreeMap<String, String>;
 
 /// Reads a file as Compose does, into what was read before it.
@@ -21,12 +28,13 @@ pub(crate) type Variables = BTreeMap<String, String>;
 /// quotes a backslash escapes as in a shell's `echo`. In either it may have several lines, and
 /// another variable may follow the closing quote. Outside single quotes `$NAME` and similar forms
 /// are expanded, from `lookup` and then from the variables read so far. A bare name takes its value
-/// from `lookup`, and is ignored if there is none.
+/// from `lookup`, and is ignored if there is none. Returns the variables that were missing.
 pub(crate) fn parse(
     text: &str,
     lookup: &dyn Fn(&str) -> Option<String>,
     variables: &mut Variables,
-) -> Result<(), LineError> {
+) -> Result<Vec<Unset>, LineError> {
+    let mut unset = Vec::new();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut reader = Reader {
         rest: text,
@@ -36,8 +44,9 @@ pub(crate) fn parse(
         let line = reader.line;
         let (name, has_value) = reader.name()?;
         if !has_value {
-            if let Some(value) = lookup(&name) {
-                variables.insert(name, value);
+            match lookup(&name) {
+                Some(value) => drop(variables.insert(name, value)),
+                None => unset.push(Unset { line, name }),
             }
             continue;
         }
@@ -48,13 +57,19 @@ pub(crate) fn parse(
                 line,
                 message: format!("value of {name}: {}", error.message),
             })?;
+            unset.extend(
+                filled
+                    .unset
+                    .into_iter()
+                    .map(|(name, _)| Unset { line, name }),
+            );
             filled.text
         } else {
             value
         };
         variables.insert(name, value);
     }
-    Ok(())
+    Ok(unset)
 }
 
 /// Reads a file with raw values: no quotes, no comments after values, no substitution.
@@ -62,18 +77,25 @@ pub(crate) fn parse_raw(
     text: &str,
     lookup: &dyn Fn(&str) -> Option<String>,
     variables: &mut Variables,
-) -> Result<(), LineError> {
+) -> Result<Vec<Unset>, LineError> {
     let read = env_file::variables(text).map_err(|error| LineError {
         line: error.line,
         message: error.message,
     })?;
+
+    let mut unset = Vec::new();
     for variable in read {
-        let value = variable.value.map(str::to_owned);
-        if let Some(value) = value.or_else(|| lookup(variable.name)) {
-            variables.insert(variable.name.to_owned(), value);
+        let name = variable.name.to_owned();
+        match variable.value.map(str::to_owned).or_else(|| lookup(&name)) {
+            Some(value) => drop(variables.insert(name, value)),
+            None => {
+                let position = text.lines().position(|line| line.trim() == name);
+                let line = position.unwrap_or(0) + 1;
+                unset.push(Unset { line, name });
+            }
         }
     }
-    Ok(())
+    Ok(unset)
 }
 
 struct Reader<'text> {

@@ -17,14 +17,16 @@ fn decode<M: Message + Default, E: Error>(text: String) -> Result<M, E> {
 }
 
 /// For a field with one message.
-pub(crate) mod one {
+pub mod one {
     use crate::encoded::*;
 
-    pub(crate) fn serialize<S: Serializer>(value: &impl Message, to: S) -> Result<S::Ok, S::Error> {
+    /// Writes the field.
+    pub fn serialize<S: Serializer>(value: &impl Message, to: S) -> Result<S::Ok, S::Error> {
         encode(value).serialize(to)
     }
 
-    pub(crate) fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
+    /// Reads the field.
+    pub fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
         from: D,
     ) -> Result<M, D::Error> {
         decode(String::deserialize(from)?)
@@ -32,17 +34,19 @@ pub(crate) mod one {
 }
 
 /// For a field with an optional message.
-pub(crate) mod optional {
+pub mod optional {
     use crate::encoded::*;
 
-    pub(crate) fn serialize<S: Serializer>(
+    /// Writes the field.
+    pub fn serialize<S: Serializer>(
         value: &Option<impl Message>,
         to: S,
     ) -> Result<S::Ok, S::Error> {
         value.as_ref().map(encode).serialize(to)
     }
 
-    pub(crate) fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
+    /// Reads the field.
+    pub fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
         from: D,
     ) -> Result<Option<M>, D::Error> {
         Option::deserialize(from)?.map(decode).transpose()
@@ -50,17 +54,16 @@ pub(crate) mod optional {
 }
 
 /// For a field with a list of messages.
-pub(crate) mod list {
+pub mod list {
     use crate::encoded::*;
 
-    pub(crate) fn serialize<S: Serializer>(
-        values: &[impl Message],
-        to: S,
-    ) -> Result<S::Ok, S::Error> {
+    /// Writes the field.
+    pub fn serialize<S: Serializer>(values: &[impl Message], to: S) -> Result<S::Ok, S::Error> {
         to.collect_seq(values.iter().map(encode))
     }
 
-    pub(crate) fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
+    /// Reads the field.
+    pub fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
         from: D,
     ) -> Result<Vec<M>, D::Error> {
         Vec::deserialize(from)?.into_iter().map(decode).collect()

@@ -93,13 +93,13 @@ pub(crate) fn read_into(
     notes: &Notes,
     path: &FilePath,
     file: &PlainFile,
-    parse: impl FnOnce(&str, &mut Variables) -> Result<(), dotenv::LineError>,
+    parse: impl FnOnce(&str, &mut Variables) -> Result<Vec<dotenv::Unset>, dotenv::LineError>,
 ) -> Result<()> {
     let text = file
         .text()
         .map_err(|error| unreadable_file(path, None, error))?;
 
-    parse(&text, variables).map_err(|error| {
+    let unset = parse(&text, variables).map_err(|error| {
         if file.is_decrypted {
             return Fault::bare(PlainFile::invalid_line(path, error.line));
         }
@@ -118,7 +118,22 @@ pub(crate) fn read_into(
             length: 1,
         };
         Fault::new(at.part(0, length), &Path::default(), error.message)
-    })
+    })?;
+
+    let Some(dotenv::Unset { line, name }) = unset.first().filter(|_| notes.requires_variables)
+    else {
+        return Ok(());
+    };
+    // In an encrypted file, the name may be a part of a password.
+    let variable = if file.is_decrypted {
+        "a variable"
+    } else {
+        name
+    };
+    Err(Fault::bare(format!(
+        "{}:{line}: {variable} is not set; give it a value, or put a text with `$` in single quotes",
+        path.display()
+    )))
 }
 
 /// A file that is named somewhere and cannot be read.

@@ -307,7 +307,7 @@ pub struct Volume {
 }
 
 /// `build` of a service.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Build {
     /// An absolute path, or a URL.
     pub context: String,
@@ -356,7 +356,7 @@ pub struct Build {
 }
 
 /// Where a secret of a build comes from.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BuildSecret {
     /// A file.
     File(PathBuf),

@@ -32,7 +32,7 @@ mod discover;
 mod document;
 mod dotenv;
 mod empty;
-mod encoded;
+pub mod encoded;
 mod environment;
 mod error;
 mod extends;
@@ -194,6 +194,7 @@ impl Resolved {
             name: stack.to_owned(),
             directory: self.directory.clone(),
             services,
+            disabled: self.disabled.clone(),
             bind_sources: notes.bind_sources.take(),
             ..Project::default()
         };
@@ -222,6 +223,7 @@ fn resolved(request: &Request, notes: &Notes) -> Outcome<Resolved> {
     };
     let disabled = profiles::select(&mut root, request, &environment, notes)?;
     resolve::resolve(&mut root, &environment, notes)?;
+    notes.check_variables()?;
     Ok(Resolved {
         directory,
         files,

@@ -7,6 +7,7 @@ use std::path::{Path as FilePath, PathBuf};
 use std::rc::Rc;
 
 use crate::environment::Environment;
+use crate::error::{Fault, Result};
 use crate::file_system::FileSystem;
 use crate::request::{Request, Unresolved};
 
@@ -76,6 +77,8 @@ pub(crate) struct Notes {
     pub(crate) only_printed: bool,
     /// Whether no container is going to be created; see `Request::only_outline`.
     pub(crate) only_outline: bool,
+    /// Whether a variable that is not set is an error; see `Request::is_unattended`.
+    pub(crate) requires_variables: bool,
     /// If only some services are asked for: those, and all that they depend on.
     pub(crate) needed: Option<BTreeSet<String>>,
     /// Whether networks that no service uses are kept.
@@ -105,6 +108,7 @@ impl Notes {
     pub(crate) fn new(request: &Request) -> Notes {
         Notes {
             only_printed: request.only_printed,
+            requires_variables: request.is_unattended && !request.only_printed,
             file_system: request.file_system.clone(),
             ..Notes::default()
         }
@@ -133,6 +137,32 @@ impl Notes {
     /// Notes that an unset variable is used.
     pub(crate) fn unset(&self, at: TextRange, name: &str) {
         self.unset.borrow_mut().push((at, name.to_owned()));
+    }
+
+    /// Notes that a name without a value passes on a variable that is not set. A person may mean
+    /// that, so it counts only if variables are required.
+    pub(crate) fn unset_name(&self, at: TextRange, name: &str) {
+        if self.requires_variables && !name.is_empty() {
+            self.unset(at, name);
+        }
+    }
+
+    /// Fails if variables are required, and one that is not set was used.
+    pub(crate) fn check_variables(&self) -> Result<()> {
+        let unset = self.unset.borrow();
+        let Some((at, first)) = unset.first().filter(|_| self.requires_variables) else {
+            return Ok(());
+        };
+
+        let mut names: Vec<&str> = unset.iter().map(|(_, name)| name.as_str()).collect();
+        names.sort_unstable();
+        names.dedup();
+        let why = format!(
+            "each variable needs a value, and these have none: {}; commit them in .env, which can be encrypted with SOPS and must not be in .gitignore, or give them a default, as in `{first}=${{{first}:-}}`",
+            names.join(", ")
+        );
+        let file = self.file(at.file);
+        Err(Fault::bare(format!("{}:{}: {why}", file.name, at.line)))
     }
 
     /// The variables that are named in a line and not set.

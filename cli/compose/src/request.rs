@@ -32,6 +32,9 @@ pub struct Request {
     /// The project only serves to select containers that exist. Then the `env_file`, `secrets` and
     /// `configs` of services are not read, and no service has to be enabled.
     pub only_outline: bool,
+    /// Nobody is going to read the warnings, so nothing is guessed: a variable that is not set is
+    /// an error, and the default files are not looked for in the directories above.
+    pub is_unattended: bool,
     /// See [`Project::all_resources`](crate::Project::all_resources).
     pub all_resources: bool,
     /// See [`Project::underscores`](crate::Project::underscores).

@@ -128,10 +128,11 @@ fn variables(
     lay_over(&mut named, written);
     let mut given: Vec<(Key, Node)> = named.into_values().collect();
     for (key, node) in &mut given {
-        if node.is_null()
-            && let Some(value) = notes.variable(key.at, &key.text)
-        {
-            *node = Node::text(value, node.at);
+        if node.is_null() {
+            match notes.variable(key.at, &key.text) {
+                Some(value) => *node = Node::text(value, node.at),
+                None => notes.unset_name(key.at, &key.text),
+            }
         }
         // Always text, even if it looks like a number.
         if let Value::Scalar(scalar) = &mut node.value {
@@ -248,10 +249,11 @@ fn build(service: &mut Map, environment: &Environment, notes: &Notes) {
         && let Some(args) = build.get_mut("args").and_then(Node::as_map_mut)
     {
         args.0.retain_mut(|(key, node)| {
-            if node.is_null()
-                && let Some(value) = environment.get(&key.text)
-            {
-                *node = Node::text(value, node.at);
+            if node.is_null() {
+                match environment.get(&key.text) {
+                    Some(value) => *node = Node::text(value, node.at),
+                    None => notes.unset_name(key.at, &key.text),
+                }
             }
             !node.is_null()
         });

@@ -4,3 +4,4 @@ mod both_ways;
 mod errors;
 mod files;
 mod stack;
+mod unattended;
