@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use chacha20poly1305::aead::{Aead, KeyInit};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
+use sha2::{Digest, Sha256};
 
 use crate::error::IdentityError;
 use crate::secret;
@@ -94,6 +95,12 @@ impl GossipKey {
     /// Returns the bytes of the key.
     pub fn bytes(&self) -> [u8; 32] {
         self.0
+    }
+
+    /// Returns a digest that only the holders of this key can compute, and that doesn't reveal it.
+    pub fn proof(&self) -> [u8; 32] {
+        let digest = Sha256::new_with_prefix("membership\0");
+        digest.chain_update(self.0).finalize().into()
     }
 
     /// Encrypts bytes, which adds 40 bytes.

@@ -28,6 +28,13 @@ impl Keys {
             next: GossipKey::from_bytes(next),
         })
     }
+
+    /// Returns the [proof](GossipKey::proof) of each key. Two nodes have one in common, also while
+    /// the key is replaced.
+    pub fn proofs(&self) -> Vec<Vec<u8>> {
+        let keys = std::iter::once(&self.current).chain(&self.next);
+        keys.map(|key| key.proof().to_vec()).collect()
+    }
 }
 
 /// The keys that a node accepts.

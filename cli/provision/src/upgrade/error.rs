@@ -22,6 +22,11 @@ pub enum Error {
     /// The address of the node with this name leads to another server.
     #[error("{1} is not node {0}, or its minid doesn't run\n{hint}", hint = address_hint(.0))]
     OtherNode(String, Server),
+    /// The manager has named this server as its node, but can't prove that they share a cluster.
+    #[error(
+        "{0} doesn't confirm that it is in this manager's cluster; if it has just started, try again, and otherwise don't trust this manager"
+    )]
+    OtherCluster(Server),
     /// The cluster has autolock switched on.
     #[error(
         "managers would be locked after their restart; run `minictl cluster update --autolock=false` for the time of the upgrade"

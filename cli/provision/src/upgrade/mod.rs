@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::v1::{
-    GetClusterRequest, GetNodeRequest, ListNodesRequest, ListProblemsRequest, ListServicesRequest,
-    ListVolumesRequest, NodeView, UpdateNodeRequest, host_reply,
+    GetClusterRequest, GetNodeRequest, HostReply, ListNodesRequest, ListProblemsRequest,
+    ListServicesRequest, ListVolumesRequest, NodeView, UpdateNodeRequest, host_reply,
 };
 use client::acknowledged::Acknowledgements;
 use client::{Client, Endpoint};
@@ -108,6 +108,11 @@ impl Upgrade {
     fn step_for(&self, node_id: &str) -> Result<Step, Error> {
         let (node, view) = get_node(&self.client()?, node_id)?;
         let facts = log_in(&node)?;
+        let server = Server::of(&node)?;
+        if !are_one_cluster(&self.client()?.host()?, &server.daemon()?.host()?) {
+            return Err(Error::OtherCluster(server));
+        }
+
         let installs = self.new_package(&facts)?.is_some();
         let label = node.spec.labels.get(REBOOT_LABEL);
         let has_rebooted = label.is_some_and(|label| label == REBOOTED);
@@ -120,7 +125,7 @@ impl Upgrade {
             ..Step::default()
         };
         if step.reboots {
-            Server::of(&step.node)?.check_units()?;
+            server.check_units()?;
             step.ends_command = is_this_host(&facts);
             step.outages.extend(view.immovable_tasks);
         }
@@ -298,6 +303,13 @@ fn change_node(
     client.update(prepare, Client::update_node).map(drop)
 }
 
+/// A manager can name the servers and the IDs of any cluster as its own, but it can't know their
+/// proofs.
+fn are_one_cluster(manager: &HostReply, node: &HostReply) -> bool {
+    let mut claimed = manager.membership_proofs.iter();
+    claimed.any(|proof| node.membership_proofs.contains(proof))
+}
+
 /// Only Linux has this file, and only Linux can be a node.
 fn is_this_host(server: &Facts) -> bool {
     std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
@@ -323,5 +335,26 @@ fn log_in(node: &Node) -> Result<Facts, Error> {
         Ok(facts)
     } else {
         Err(Error::OtherNode(name.clone(), server))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_only_upgraded_for_a_manager_that_knows_its_proof() {
+        let host = |proofs: &[&str]| HostReply {
+            cluster_id: "production".to_owned(),
+            membership_proofs: proofs
+                .iter()
+                .map(|proof| proof.to_string().into())
+                .collect(),
+            ..HostReply::default()
+        };
+
+        assert!(are_one_cluster(&host(&["old", "new"]), &host(&["new"])));
+        assert!(!are_one_cluster(&host(&["guess"]), &host(&["new"])));
+        assert!(!are_one_cluster(&host(&[]), &host(&[])));
     }
 }

@@ -245,6 +245,9 @@ impl Host {
         reply.error = Some(member.manager_error())
             .filter(|error| !error.is_empty())
             .unwrap_or_else(|| member.session_error());
+        if let Some(keys) = &*member.gossip_keys().borrow() {
+            reply.membership_proofs = keys.proofs().into_iter().map(Into::into).collect();
+        }
         let admission = member.admission();
         if reply.error.is_empty() && admission == Admission::Pending {
             reply.error = format!(
