@@ -55,7 +55,6 @@ pub mod size;
 pub mod stop;
 pub mod subnet;
 pub mod suggest;
-pub mod tenant;
 pub mod timestamp;
 pub mod units;
 pub mod user;

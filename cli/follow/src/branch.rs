@@ -8,7 +8,7 @@ use model::following::{DeployAttempt, Follower, FollowerSpec};
 use orchestrator::following::{Step, next_step, note_check};
 
 use crate::error::Error;
-use crate::git::Remote;
+use crate::git::{Checkout, Remote, Trust};
 use crate::now;
 use crate::output::{Ended, one_line};
 use crate::store::Store;
@@ -70,7 +70,11 @@ pub fn check(
         return Ok(());
     }
 
-    let remote = Remote::open(&follower, &workspace.home()?)?;
+    let trust = match store {
+        Store::Cluster(_) => Trust::None,
+        Store::Host(_) => Trust::Full,
+    };
+    let remote = Remote::open(&follower, &workspace.home()?, trust)?;
     let check = Check {
         store,
         name,
@@ -108,15 +112,32 @@ impl Check<'_> {
         let last = self.follower.attempt.as_ref();
         let step = next_step(last.filter(|_| !self.follower.forced), &commit, now());
 
-        let (repository, tree) = workspace.prepare_checkout()?;
-        if let Step::Start(_) = step {
-            self.remote.check_out(&commit, &repository, &tree)?;
-            // They could name any address that a manager reaches, or that its key opens.
-            if matches!(self.store, Store::Host(_)) {
-                self.remote.add_submodules(&repository, &tree)?;
-            }
+        let checkout = workspace.prepare_checkout()?;
+        let Step::Start(attempt) = step else {
+            return Ok((step, checkout.tree));
+        };
+
+        let step = match self.check_out(&commit, &checkout) {
+            Ok(()) => Step::Start(attempt),
+            // Otherwise it would be fetched again at each check.
+            Err(error @ Error::TooLarge(_)) => Step::GiveUp(DeployAttempt {
+                ended_at: Some(now()),
+                error: Some(error.to_string()),
+                log: format!("{error}\n"),
+                ..attempt
+            }),
+            Err(error) => return Err(error),
+        };
+        Ok((step, checkout.tree))
+    }
+
+    fn check_out(&self, commit: &str, checkout: &Checkout) -> Result<(), Error> {
+        self.remote.check_out(commit, checkout)?;
+        // The sandbox of a stack has no way to their servers.
+        if matches!(self.store, Store::Host(_)) {
+            self.remote.add_submodules(checkout)?;
         }
-        Ok((step, tree))
+        Ok(())
     }
 
     fn deploy(
@@ -158,8 +179,10 @@ impl Check<'_> {
     }
 
     fn record(&self, attempt: DeployAttempt) -> Result<(), Error> {
-        self.store
-            .update_follower(self.name, |stored| stored.attempt = Some(attempt.clone()))
+        self.store.update_follower(self.name, |stored| {
+            stored.attempt = Some(attempt.clone());
+            stored.forced &= stored.requested != self.follower.requested;
+        })
     }
 
     /// Records the end of the check. `unreadable` says why the repository can't be read.

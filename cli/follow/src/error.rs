@@ -1,6 +1,11 @@
 //! The errors of this crate.
 
 use std::io;
+use std::time::Duration;
+
+use spec::units::decimal;
+
+use crate::sandbox::Space;
 
 /// Why something can't be followed or checked.
 #[derive(Debug, thiserror::Error)]
@@ -28,4 +33,36 @@ pub enum Error {
     /// A program has failed, with this complaint.
     #[error("{0}: {1}")]
     Program(&'static str, String),
+    /// A sandbox can't be made.
+    #[error("make a sandbox")]
+    Sandbox(#[from] runtime::Error),
+    /// No connection can be made to the server with this address.
+    #[error("connect to {0}")]
+    Unreachable(String, #[source] io::Error),
+    /// A program was killed, because it has not ended in this time.
+    #[error("{0} has not ended in {minutes} minutes", minutes = .1.as_secs() / 60)]
+    TooSlow(&'static str, Duration),
+    /// The files of a commit take more than this space.
+    #[error(
+        "the commit needs more than {} or {} files, with its repository; the limit is {} and half of the free disk, so make room, remove files, or deploy with a key from CI",
+        decimal(.0.bytes),
+        .0.entries,
+        decimal(Space::MOST.bytes)
+    )]
+    TooLarge(Space),
+    /// The ssh server has shown another key than before.
+    #[error(
+        "the host key of the Git server has changed, so another machine may be posing as it; if you know why it has changed, run `minictl follow add` again with --new-host-key"
+    )]
+    HostKeyChanged,
+    /// The HTTP server has not accepted the follower's user name and password.
+    #[error(
+        "the Git server refuses the password; run `minictl follow add` again with --password-stdin, and a token that may read the repository"
+    )]
+    WrongPassword,
+    /// A password was given for a source that can't have one.
+    #[error(
+        "a password needs an address with a user name, such as https://me@example.org/me/shop.git"
+    )]
+    NoUser,
 }

@@ -1,9 +1,11 @@
 //! The key of a follower, with which it reads a private repository and decrypts files of SOPS.
 
-use std::fs;
+use std::io;
+use std::path::Path;
 use std::process::Command;
 
 use model::following::Follower;
+use sys::root::{Links, Root};
 
 use crate::error::Error;
 use crate::output::finish;
@@ -21,9 +23,9 @@ pub fn add_key(follower: &mut Follower, name: &str) -> Result<(), Error> {
     command.arg(format!("mini-{name}")).arg("-f").arg(&path);
     finish(command, "ssh-keygen", "openssh-client")?;
 
-    follower.private_key = fs::read_to_string(&path)?;
-    follower.public_key = fs::read_to_string(path.with_extension("pub"))?
-        .trim()
-        .to_owned();
+    let files = Root::at(directory.path(), Links::Refuse)?;
+    let read = |name: &str| io::read_to_string(files.open_file(Path::new(name))?);
+    follower.private_key = read("key")?;
+    follower.public_key = read("key.pub")?.trim().to_owned();
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Runs programs, and keeps what they say.
 
-use std::io::{self, Read, Write};
-use std::process::{Child, Command, Stdio};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,6 +12,8 @@ use crate::error::Error;
 
 /// How much of the end of a deployment's output is kept.
 const LOG_BYTES: usize = 12 << 10;
+/// Longer lines of that output are broken.
+const LINE_BYTES: u64 = console::text::MAX_CHARS as u64;
 /// How much of an error is quoted in the list of problems.
 const ERROR_CHARS: usize = 400;
 /// The time after which a deployment is cancelled, so that one that hangs holds up no later commit.
@@ -39,7 +41,7 @@ pub fn run_logged(
     echo: &mut dyn Write,
     gives_way: &dyn Fn(Duration) -> bool,
 ) -> io::Result<Option<Ended>> {
-    let (mut output, writer) = io::pipe()?;
+    let (output, writer) = io::pipe()?;
     command.stdin(Stdio::piped());
     command.stdout(writer.try_clone()?).stderr(writer);
     let mut child = command.spawn()?;
@@ -49,9 +51,9 @@ pub fn run_logged(
 
     let (sender, chunks) = mpsc::sync_channel(16);
     thread::spawn(move || {
-        let mut buffer = [0; 8 << 10];
-        while let Ok(length @ 1..) = output.read(&mut buffer)
-            && sender.send(buffer[..length].to_vec()).is_ok()
+        let mut output = BufReader::new(output);
+        while let Some(line) = next_line(&mut output)
+            && sender.send(line.into_bytes()).is_ok()
         {}
     });
 
@@ -95,6 +97,14 @@ pub fn run_logged(
     Ok(Some(Ended { error, log }))
 }
 
+/// Reads a line, or a part of a long one. A commit chooses what its build prints, and the
+/// operator's terminal shows it later, so the line gets no control characters.
+fn next_line(output: &mut impl BufRead) -> Option<String> {
+    let mut bytes = Vec::new();
+    let length = output.take(LINE_BYTES).read_until(b'\n', &mut bytes).ok()?;
+    (length > 0).then(|| console::text::printable(&String::from_utf8_lossy(&bytes)) + "\n")
+}
+
 fn stop(child: &Child, is_cancelled: bool) -> io::Result<()> {
     let signal = if is_cancelled {
         Signal::KILL
@@ -136,12 +146,24 @@ pub(crate) fn finish(
         }
         output => output?,
     };
+    output_of(program, output)
+}
+
+/// Returns what a program has printed, or its complaint if it has failed.
+pub(crate) fn output_of(program: &'static str, output: Output) -> Result<String, Error> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
 
     let complaint = dockerfile::without_password(&String::from_utf8_lossy(&output.stderr));
-    Err(Error::Program(program, one_line(&complaint)))
+    // These have a remedy that the words of ssh and Git don't name.
+    Err(if complaint.contains("HOST IDENTIFICATION HAS CHANGED") {
+        Error::HostKeyChanged
+    } else if complaint.contains("fatal: Authentication failed") {
+        Error::WrongPassword
+    } else {
+        Error::Program(program, one_line(&complaint))
+    })
 }
 
 #[cfg(test)]
@@ -164,6 +186,9 @@ mod tests {
         assert_eq!(run("exit 3").unwrap().error.unwrap(), "exit code 3");
         assert!(run("kill -9 $$").is_none());
         assert!(run("exit 143").is_none());
+
+        let coloured = run(r"printf '\033[31mred\033]0;title\007'").unwrap();
+        assert_eq!(coloured.log, "input\nred␛]0;title␇\n");
 
         let long = run("seq 100000").unwrap();
         assert!(long.error.is_none() && long.log.ends_with("100000\n"));

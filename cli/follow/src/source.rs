@@ -6,8 +6,10 @@ use std::str::FromStr;
 
 use dockerfile::without_password;
 use model::following::FollowerSpec;
+use url::Url;
 
 use crate::error::Error;
+use crate::sandbox::Server;
 
 /// A branch of a repository, and the directory of its compose files. It is displayed without its
 /// password.
@@ -54,6 +56,90 @@ impl Source {
     pub fn uses_ssh(&self) -> bool {
         self.url.starts_with("ssh://") || !(self.url.contains("://") || self.url.starts_with('/'))
     }
+
+    /// Whether anybody on the way to the server can read and change the commits.
+    pub fn is_unencrypted(&self) -> bool {
+        self.url.starts_with("http://") || self.url.starts_with("git://")
+    }
+
+    /// Whether its address has a password.
+    pub fn has_password(&self) -> bool {
+        Url::parse(&self.url).is_ok_and(|url| url.password().is_some())
+    }
+
+    /// Puts a password or a token into its address.
+    ///
+    /// # Errors
+    /// [`Error::NoUser`] unless that is an HTTP address with a user name.
+    pub fn set_password(&mut self, password: &str) -> Result<(), Error> {
+        let parsed = Url::parse(&self.url).ok();
+        let has_user = |url: &Url| url.scheme().starts_with("http") && !url.username().is_empty();
+        let mut url = parsed.filter(has_user).ok_or(Error::NoUser)?;
+
+        // The crate encodes all other characters, but takes this one for an escape.
+        let password = password.replace('%', "%25");
+        url.set_password(Some(&password))
+            .map_err(|()| Error::NoUser)?;
+        self.url = url.into();
+        Ok(())
+    }
+
+    /// Takes over the login of an `earlier` source with the same address, unless this has another.
+    pub fn keep_login(&mut self, earlier: &Source) {
+        let user = |source: &Source| Some(Url::parse(&source.url).ok()?.username().to_owned());
+        let is_same_user =
+            user(self).is_some_and(|own| own.is_empty()) || user(self) == user(earlier);
+        if self.public_url() == earlier.public_url() && is_same_user && !self.has_password() {
+            self.url.clone_from(&earlier.url);
+        }
+    }
+
+    /// Returns its address without a login. The user name of ssh is no secret.
+    pub(crate) fn public_url(&self) -> String {
+        if self.uses_ssh() {
+            self.url.clone()
+        } else {
+            without_password(&self.url)
+        }
+    }
+
+    /// Returns its login as a line of git-credential-store(1); nothing if it has none.
+    pub(crate) fn credentials(&self) -> String {
+        let authority = self.url.split('/').nth(2).filter(|_| !self.uses_ssh());
+        let Some((login, host)) = authority.and_then(|authority| authority.rsplit_once('@')) else {
+            return String::new();
+        };
+
+        // A token may stand in the place of the user.
+        let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        let scheme = self.url.split(':').next().unwrap_or_default();
+        format!("{scheme}://{user}:{password}@{host}\n")
+    }
+
+    /// Returns the directory of the repository, if that is on this host.
+    pub fn local_path(&self) -> Option<&Path> {
+        let path = self.url.strip_prefix("file://").unwrap_or(&self.url);
+        path.starts_with('/').then(|| Path::new(path))
+    }
+
+    /// Returns the server of the repository; `None` if that is on this host.
+    pub(crate) fn server(&self) -> Option<Server> {
+        const SSH_PORT: u16 = 22;
+        const GIT_PORT: u16 = 9418;
+
+        if self.local_path().is_some() {
+            None
+        } else if self.url.starts_with("git://") {
+            Server::of(&self.url, GIT_PORT)
+        } else if self.url.contains("://") {
+            Server::of(&self.url, SSH_PORT)
+        } else {
+            // In `[USER@]HOST:PATH`, an IPv6 address has brackets.
+            let end = self.url.find("]:").map(|bracket| bracket + 1);
+            let host = &self.url[..end.or_else(|| self.url.find(':'))?];
+            Server::of(&format!("ssh://{host}"), SSH_PORT)
+        }
+    }
 }
 
 impl FromStr for Source {
@@ -81,13 +167,7 @@ impl FromStr for Source {
 
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The user name of ssh is no secret.
-        let url = if self.uses_ssh() {
-            self.url.clone()
-        } else {
-            without_password(&self.url)
-        };
-        write!(f, "{url}#{}", self.branch)?;
+        write!(f, "{}#{}", self.public_url(), self.branch)?;
 
         match self.directory.as_str() {
             "" => Ok(()),
@@ -99,6 +179,53 @@ impl fmt::Display for Source {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn source(url: &str) -> Source {
+        format!("{url}#main").parse().unwrap()
+    }
+
+    #[test]
+    fn each_form_of_an_address_names_its_server() {
+        for (url, expected) in [
+            ("git@host:me/shop.git", Some(("host", 22))),
+            ("git@[2001:db8::1]:shop", Some(("2001:db8::1", 22))),
+            ("ssh://git@10.0.0.1:2222/shop", Some(("10.0.0.1", 2222))),
+            ("https://me:secret@host/shop", Some(("host", 443))),
+            ("http://host:3000/shop", Some(("host", 3000))),
+            ("git://host/shop", Some(("host", 9418))),
+            ("file:///srv/shop", None),
+            ("/srv/shop", None),
+        ] {
+            let server = source(url).server();
+            let found = server.as_ref().map(|server| (&*server.host, server.port));
+            assert_eq!(found, expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn a_login_stays_with_its_address_and_its_user() {
+        let mut earlier = source("https://me@host:3000/shop");
+        earlier.set_password("a/b@c%41").unwrap();
+        let login = "https://me:a%2Fb%40c%2541@host:3000\n";
+
+        for (url, expected) in [
+            ("https://host:3000/shop", login),
+            ("https://me@host:3000/shop", login),
+            ("https://token@host:3000/shop", "https://token:@host:3000\n"),
+            (
+                "https://me:new@host:3000/shop",
+                "https://me:new@host:3000\n",
+            ),
+            ("https://other:3000/shop", ""),
+            ("http://host:3000/shop", ""),
+            ("ssh://git@host:3000/shop", ""),
+        ] {
+            let mut later = source(url);
+            later.keep_login(&earlier);
+            assert_eq!(later.credentials(), expected, "{url}");
+        }
+        assert!(source("git@host:shop").set_password("a").is_err());
+    }
 
     #[test]
     fn a_source_has_a_branch_and_never_shows_its_password() {

@@ -1,7 +1,7 @@
 //! The directories in which a host checks a branch. They hold nothing that can't be made again.
 //!
 //! ```text
-//! RUN_ROOT/follow/NAME/     lock, key, known_hosts; the lock's time is that of the last check
+//! RUN_ROOT/follow/NAME/     credentials, and a lock whose time is that of the last check
 //! DATA_ROOT/follow/NAME/    repository/, and the files of the last commit in tree/NAME/
 //! ```
 
@@ -15,6 +15,8 @@ use spec::Timestamp;
 use sys::error::at;
 use sys::files::{self, if_there};
 use sys::lock::{self, Lock};
+
+use crate::git::Checkout;
 
 const DIRECTORY: &str = "follow";
 /// A workspace that has had no check for so long is removed, for example on a former leader.
@@ -86,12 +88,15 @@ impl Workspace {
     }
 
     /// Returns the paths of the repository and of its files, which have no symbolic links.
-    pub(crate) fn prepare_checkout(&self) -> io::Result<(PathBuf, PathBuf)> {
+    pub(crate) fn prepare_checkout(&self) -> io::Result<Checkout> {
         files::create_private_directory(&self.data).map_err(at(&self.data))?;
         let data = self.data.canonicalize()?;
 
-        // Compose names an application after its directory.
-        Ok((data.join("repository"), data.join("tree").join(&self.name)))
+        Ok(Checkout {
+            repository: data.join("repository"),
+            // Compose names an application after its directory.
+            tree: data.join("tree").join(&self.name),
+        })
     }
 
     /// After a reboot, only this says when it was used.

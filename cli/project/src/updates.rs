@@ -54,6 +54,10 @@ impl Runner<'_> {
         };
 
         let image = self.engine.images().get(&first.record.image_id)?;
+        if self.engine.images().is_unnamed_build(&image.id)? {
+            return Ok(None);
+        }
+
         // An update would start a service that somebody has stopped.
         let is_running = replicas.iter().any(is_active);
         Ok(Some(TaggedService {

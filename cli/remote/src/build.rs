@@ -11,6 +11,7 @@ use builder::{CachePlace, Dockerfile, Request, Secret, Source, Target};
 use compose::BuildSecret;
 use dockerfile::{DOCKERFILES, Ignore};
 use engine::Engine;
+use model::BuildSpec;
 use spec::network::{NetworkAttach, NetworkEndpoint};
 use sys::error::at;
 
@@ -19,26 +20,20 @@ use crate::build_inputs::{find_dockerfile, offer_context};
 use crate::inputs::may_be_encrypted;
 use crate::{Caller, Error};
 
-/// Makes a request read from the caller if that is another machine, and keeps it within the
-/// caller's rights.
+/// Makes a request read from the caller, if that is another machine or the reader of a commit.
 pub fn adapt(mut request: Request, caller: &Caller) -> Result<Request, Error> {
-    if caller.link().is_none() {
-        if let Some(tenant) = caller
-            .checkout()
-            .and_then(|checkout| checkout.tenant.clone())
-        {
-            confine(&request, caller)?;
-            request
-                .network
-                .get_or_insert(NetworkAttach::Network(NetworkEndpoint {
-                    network: tenant.build_network(),
-                    ..NetworkEndpoint::default()
-                }));
-            request.tenant = Some(tenant);
-        }
+    let Some(link) = caller.link() else {
         decrypt_secrets(&mut request, caller);
         return Ok(request);
+    };
+    if let Some(tenant) = link.tenant() {
+        let own_network = NetworkEndpoint::new(network_of_tenant(tenant.name()));
+        request
+            .network
+            .get_or_insert(NetworkAttach::Network(own_network));
+        request.tenant = Some(tenant.clone());
     }
+
     refuse_unsupported(&request)?;
     let dockerfile = read_dockerfile(&mut request, caller)?;
     adapt_context(&mut request.context, dockerfile, caller)?;
@@ -55,53 +50,89 @@ pub fn adapt(mut request: Request, caller: &Caller) -> Result<Request, Error> {
     Ok(request)
 }
 
-/// Refuses a build of a followed stack that would use more of this host than its repository.
-fn confine(request: &Request, caller: &Caller) -> Result<(), Error> {
-    let refuse = |what: &str| {
-        Err(Error::refused(format!(
-            "the build of a followed stack can't have {what}; remove that, or deploy with a key from CI"
-        )))
-    };
-    let is_isolated = matches!(request.network, None | Some(NetworkAttach::None));
+/// Returns the name of the network of a tenant's build steps. On the default bridge, they would
+/// reach the containers of the host.
+pub fn network_of_tenant(name: &str) -> String {
+    format!("mini-build.{name}")
+}
+
+/// Describes a build of a followed stack for the managers, which decide what it may do. The pattern
+/// lists every field, so that a new one doesn't compile until somebody has decided about it.
+///
+/// # Errors
+/// The build needs something that only a person's machine has, whatever its rights are.
+pub fn describe(request: &Request) -> Result<BuildSpec, Error> {
+    let Request {
+        context,
+        contexts,
+        tags,
+        outputs,
+        cache_from,
+        cache_to,
+        ssh,
+        network,
+        ulimits,
+        allow_privileged,
+        // It follows from `network`.
+        allow_host_network: _,
+        // These come from the reader.
+        dockerfile: _,
+        secrets: _,
+        // These stay inside the containers of its steps, whose memory is limited.
+        args: _,
+        target: _,
+        platform: _,
+        labels: _,
+        extra_hosts: _,
+        shm_size: _,
+        pull: _,
+        no_cache: _,
+        no_cache_stages: _,
+        // Compose files don't set these.
+        earlier_builds: _,
+        client: _,
+        policy: _,
+        tenant: _,
+    } = request;
+
+    let mut sources = contexts.values().chain([context]);
+    let is_elsewhere = |source: &Source| !matches!(source, Source::Path(_) | Source::Image(_));
     for (is_used, what) in [
-        (!is_isolated, "`network`"),
-        (!request.ssh.is_empty(), "`ssh`"),
-        (request.tags.len() > 1, "`tags`"),
-        (!request.cache_from.is_empty(), "`cache_from`"),
-        (!request.cache_to.is_empty(), "`cache_to`"),
+        (
+            sources.any(is_elsewhere),
+            "a context that is not in its repository",
+        ),
+        (!tags.is_empty(), "`tags`"),
+        (!outputs.is_empty(), "outputs"),
+        (!cache_from.is_empty(), "`cache_from`"),
+        (!cache_to.is_empty(), "`cache_to`"),
+        (!ssh.is_empty(), "`ssh`"),
+        (*allow_privileged, "`privileged`"),
     ] {
         if is_used {
-            return refuse(what);
+            return Err(Error::refused(format!(
+                "the build of a followed stack can't have {what}; remove that, or deploy with a key from CI"
+            )));
         }
     }
 
-    let mut paths = Vec::new();
-    for source in request.contexts.values().chain([&request.context]) {
-        match source {
-            Source::Path(path) => paths.push(path.clone()),
-            Source::Image(_) => {}
-            _ => return refuse("a context that is not in its repository"),
-        }
-    }
-    if let (Dockerfile::Path(name), Source::Path(context)) = (&request.dockerfile, &request.context)
-    {
-        let path = context.join(name);
-        paths.extend([path.with_added_extension("dockerignore"), path]);
-    }
-    for secret in request.secrets.values() {
-        match secret {
-            Secret::File(path) => paths.push(path.clone()),
-            Secret::Value(_) => {}
-            Secret::Env(name) => {
-                return refuse(&format!("a secret from the unset variable {name}"));
+    Ok(BuildSpec {
+        network: match network {
+            None | Some(NetworkAttach::None) => None,
+            Some(NetworkAttach::Host) => Some("host".to_owned()),
+            Some(NetworkAttach::Container(name)) => Some(format!("container:{name}")),
+            Some(NetworkAttach::Network(endpoint)) => {
+                if *endpoint != NetworkEndpoint::new(&endpoint.network) {
+                    return Err(Error::refused(
+                        "the `network` of a followed stack's build can only be a name; remove its options",
+                    ));
+                }
+                Some(endpoint.network.clone())
             }
-        }
-    }
-
-    for path in paths {
-        caller.check_readable(&path).map_err(at(&path))?;
-    }
-    Ok(())
+        },
+        ulimits: ulimits.iter().map(|limit| limit.name.clone()).collect(),
+        ..BuildSpec::default()
+    })
 }
 
 /// Makes the builder ask for the secrets that have to be decrypted, if it needs them.
@@ -216,6 +247,12 @@ fn adapt_context(
 ) -> Result<(), Error> {
     let root = match &*context {
         Source::Path(path) if caller.files().is_directory(path) => caller.directory()?.join(path),
+        Source::Path(path) if caller.is_unattended() => {
+            return Err(Error::refused(format!(
+                "the build context {} is not a directory of the repository",
+                path.display()
+            )));
+        }
         Source::Path(path) => {
             let path = path.display();
             return Err(Error::refused(format!(

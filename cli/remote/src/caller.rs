@@ -10,17 +10,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use compose::{FileSystem, PathKind};
 use registries::auth::CredentialSource;
-use sys::error::at;
 
 use crate::answer::{self, Destination, Offers, Source};
 use crate::checkout::Checkout;
 use crate::link::Link;
+use crate::sops::KeyHolder;
 use crate::tree::{self, Listing};
 use crate::wire::{self, ApplicationNames, CallerRequest, Recording};
 use crate::{Error, compose_files, sops};
 
 /// The name under which standard input is recorded.
 const STANDARD_INPUT: &str = "";
+
+const NOT_SENT: &str =
+    "the client has not sent it; use the same version of minictl on both machines";
 
 /// The machine where a command was typed. The default is this one.
 #[derive(Clone, Default)]
@@ -31,12 +34,13 @@ enum Role {
     /// The command runs where it was typed.
     #[default]
     Local,
-    /// The command is about to be forwarded, and what is read is sent with it. Verbs never get
-    /// such a caller.
+    /// The command is about to be forwarded, and what is read is sent with it. The
+    /// [reader](crate::reader) of a commit has this role too. Verbs never get such a caller.
     Client(Arc<Mutex<Outbox>>),
-    /// The command was forwarded to this host. Small files come from the recording.
+    /// The command was forwarded to this host, or has its files from the reader of a commit. Small
+    /// files come from the recording.
     Server(Arc<Recording>, Arc<Link>),
-    /// Nobody has typed the command. It deploys a commit of a followed branch.
+    /// Nobody has typed the command. It deploys a commit of a followed project.
     Checkout(Arc<Checkout>),
 }
 
@@ -45,6 +49,8 @@ enum Role {
 pub(crate) struct Outbox {
     pub(crate) recording: Recording,
     pub(crate) offers: Offers,
+    /// The parent of this process, if it is the reader of a commit.
+    parent: Option<Arc<dyn KeyHolder>>,
 }
 
 impl Caller {
@@ -52,40 +58,52 @@ impl Caller {
     pub fn receive(mut stream: UnixStream) -> io::Result<(Caller, Vec<OsString>)> {
         let recording: Recording = wire::receive(&mut stream)?;
         let words = recording.words.clone();
-        let role = Role::Server(Arc::new(recording), Arc::new(Link::new(stream)));
-        Ok((Caller(role), words))
+        Ok((Caller::of_link(recording, Link::new(stream)), words))
     }
 
-    /// Returns the caller of a command that deploys a commit.
+    /// Returns the caller of a command that deploys a commit as a project.
     pub fn of_checkout(checkout: Checkout) -> Caller {
         Caller(Role::Checkout(Arc::new(checkout)))
     }
 
-    /// Returns the commit that the command deploys, if nobody has typed it.
-    pub(crate) fn checkout(&self) -> Option<&Checkout> {
+    pub(crate) fn of_link(recording: Recording, link: Link) -> Caller {
+        Caller(Role::Server(Arc::new(recording), Arc::new(link)))
+    }
+
+    pub(crate) fn of_reader(parent: Arc<dyn KeyHolder>) -> Caller {
+        let outbox = Outbox {
+            parent: Some(parent),
+            ..Outbox::default()
+        };
+        Caller(Role::Client(Arc::new(Mutex::new(outbox))))
+    }
+
+    /// Whether nobody has typed the command, because it deploys a commit of a followed branch.
+    pub fn is_unattended(&self) -> bool {
         match &self.0 {
-            Role::Checkout(checkout) => Some(checkout),
-            Role::Local | Role::Client(_) | Role::Server(..) => None,
+            Role::Local => false,
+            Role::Client(_) => self.parent().is_some(),
+            Role::Server(_, link) => link.is_to_reader(),
+            Role::Checkout(_) => true,
         }
     }
 
     /// Whether containers get copies of the caller's files, because those are on another machine or
     /// don't last.
     pub fn sends_files(&self) -> bool {
-        self.link().is_some() || self.checkout().is_some()
-    }
-
-    /// Fails if the caller may not read a path of this machine.
-    pub(crate) fn check_readable(&self, path: &Path) -> io::Result<()> {
-        self.checkout()
-            .map_or(Ok(()), |checkout| checkout.check_readable(path))
+        matches!(self.0, Role::Server(..) | Role::Checkout(_))
     }
 
     /// Returns what `read` has read and offered on this machine.
     pub(crate) fn record(read: impl FnOnce(&Caller) -> Result<(), Error>) -> Result<Outbox, Error> {
         let caller = Caller(Role::Client(Arc::default()));
         read(&caller)?;
-        Ok(caller.with_outbox(std::mem::take).unwrap_or_default())
+        Ok(caller.take_outbox())
+    }
+
+    /// Returns what was read and offered so far.
+    pub(crate) fn take_outbox(&self) -> Outbox {
+        self.with_outbox(std::mem::take).unwrap_or_default()
     }
 
     /// Returns the connection to the caller, if that is another machine.
@@ -111,8 +129,8 @@ impl Caller {
     /// Returns the source of the credentials for registries.
     pub fn logins(&self) -> CredentialSource {
         match &self.0 {
+            Role::Server(_, link) if link.is_to_reader() => CredentialSource::Anonymous,
             Role::Server(_, link) => CredentialSource::Provider(link.clone()),
-            Role::Checkout(checkout) if checkout.tenant.is_some() => CredentialSource::Anonymous,
             Role::Local | Role::Client(_) | Role::Checkout(_) => CredentialSource::DockerConfig,
         }
     }
@@ -230,10 +248,7 @@ impl Caller {
     pub fn list(&self, root: &Path, follow: bool) -> io::Result<Listing> {
         match self.link() {
             Some(link) => link.list(root, Vec::new()),
-            None => {
-                self.check_readable(root).map_err(at(root))?;
-                tree::list(root, follow, |_, _| true)
-            }
+            None => tree::list(root, follow, |_, _| true),
         }
     }
 
@@ -287,16 +302,18 @@ impl Caller {
     /// Returns the plain text of a file; `None` if it is not encrypted. The keys are on the machine
     /// where the command was typed, so a server gets the plain text from there.
     fn decrypt(&self, path: &Path, content: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        if let Role::Server(sent, _) = &self.0
-            && let Some(plain) = sent.decrypted.get(path)
-        {
-            return plain.clone().map(Some).map_err(io::Error::other);
-        }
-
-        let keys = match self.checkout() {
-            None => sops::Keys::OfUser,
-            Some(checkout) if checkout.tenant.is_none() => sops::Keys::OfProject,
-            Some(_) => sops::Keys::OfStack,
+        let parent = self.parent();
+        let keys = match (&self.0, &parent) {
+            (Role::Server(sent, _), _) => {
+                return match sent.decrypted.get(path) {
+                    Some(plain) => plain.clone().map(Some).map_err(io::Error::other),
+                    None if sops::looks_encrypted(content) => Err(io::Error::other(NOT_SENT)),
+                    None => Ok(None),
+                };
+            }
+            (Role::Checkout(_), _) => sops::Keys::OfProject,
+            (_, Some(parent)) => sops::Keys::OfStack(parent.as_ref()),
+            (_, None) => sops::Keys::OfUser,
         };
         let result = sops::decrypt(path, content, keys).transpose();
         if let Some(result) = &result {
@@ -338,16 +355,14 @@ impl Caller {
         read: impl FnOnce() -> io::Result<Vec<u8>>,
     ) -> io::Result<Vec<u8>> {
         let known = match &self.0 {
-            Role::Local => return read(),
-            Role::Checkout(checkout) => return checkout.check_readable(path).and_then(|()| read()),
+            Role::Local | Role::Checkout(_) => return read(),
             Role::Client(_) => self
                 .with_outbox(|outbox| outbox.recording.files.get(path).cloned())
                 .flatten(),
-            Role::Server(sent, _) => Some(sent.files.get(path).cloned().ok_or_else(|| {
-                io::Error::other(
-                    "the client has not sent it; use the same version of minictl on both machines",
-                )
-            })?),
+            Role::Server(sent, _) => {
+                let known = sent.files.get(path).cloned();
+                Some(known.ok_or_else(|| io::Error::other(NOT_SENT))?)
+            }
         };
         if let Some(known) = known {
             return known.map_err(io::Error::from_raw_os_error);
@@ -362,12 +377,13 @@ impl Caller {
         if let Role::Server(sent, _) = &self.0 {
             return sent.kinds.get(path).copied().unwrap_or(PathKind::Other);
         }
-        if self.check_readable(path).is_err() {
-            return PathKind::Missing;
-        }
         let kind = FileSystem::default().kind(path);
         self.with_outbox(|outbox| outbox.recording.kinds.insert(path.to_owned(), kind));
         kind
+    }
+
+    fn parent(&self) -> Option<Arc<dyn KeyHolder>> {
+        self.with_outbox(|outbox| outbox.parent.clone()).flatten()
     }
 
     /// Calls `act` if the command is about to be forwarded.

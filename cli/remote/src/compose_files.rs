@@ -23,6 +23,7 @@ pub fn request(
         files: files.collect::<Result<_, _>>()?,
         env: caller.variables(),
         file_system: caller.files(),
+        is_unattended: caller.is_unattended(),
         env_files: env_files.to_vec(),
         directory: here,
         project_directory: project_directory.map(Path::to_owned),
@@ -36,6 +37,12 @@ pub fn require(request: &Request, option: &str) -> Result<(), Error> {
     if !request.files.is_empty() {
         return Ok(());
     }
+    if request.is_unattended {
+        return Err(Error::refused(
+            "the followed directory of this commit has no compose file; push one, or type `minictl follow add` again with --file NAME",
+        ));
+    }
+
     let directory = request.project_directory.as_ref();
     Err(Error::refused(format!(
         "no compose file found in {} or above it; give one with {option}, or {option} - for standard input",

@@ -10,7 +10,7 @@ use spec::security::SecurityOption;
 
 use crate::answer::{Destination, Source};
 use crate::build_inputs::{self, Inputs};
-use crate::{Caller, Error, Place, binds, compose_files};
+use crate::{Caller, Error, Place, StackFiles, binds, compose_files};
 
 /// A path of the client that a command line names, and what the command does with it.
 #[derive(Debug)]
@@ -244,11 +244,7 @@ fn offer_stack(mut request: Request, caller: &Caller) -> Result<(), Error> {
         return Ok(());
     };
     caller.commit(&loaded.sources.directory);
-    build_inputs::offer_project(&loaded.sources, caller);
-    let others = binds::of_all_profiles(&request);
-    let mut mounts = binds::of_stack(&loaded.stack, &loaded.sources);
-    mounts.extend(&others);
-    binds::offer(&mounts, caller)
+    StackFiles::new(loaded.stack, loaded.sources, &request).offer(caller)
 }
 
 fn attach_files(project: &Project, caller: &Caller) -> Result<(), Error> {

@@ -12,6 +12,9 @@
 //! the large ones. The server is not trusted: it can read and write nothing else.
 //!
 //! Wherever a verb runs, it reads the user's files, variables and input from a [`Caller`].
+//!
+//! The commit of a followed stack is another party's too. A process in a sandbox takes the place of
+//! the client for it: see [`reader`].
 
 // Some items are only used on the server, which is Linux.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -36,7 +39,9 @@ mod link;
 mod local_port;
 mod page;
 mod place;
+pub mod reader;
 pub mod sops;
+mod stack_files;
 pub mod tree;
 mod unpack;
 mod variables;
@@ -53,4 +58,5 @@ pub use link::Link;
 pub use local_port::accept_own_user;
 pub use page::ShownPage;
 pub use place::Place;
+pub use stack_files::StackFiles;
 pub use wire::ApplicationNames;

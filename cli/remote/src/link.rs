@@ -19,11 +19,51 @@ use crate::wire::{self, CallerRequest, Login, StreamReader};
 
 /// The connection to the machine where the command was typed.
 #[derive(Debug)]
-pub struct Link(Mutex<BufReader<UnixStream>>);
+pub struct Link {
+    stream: Mutex<BufReader<UnixStream>>,
+    peer: Peer,
+}
+
+#[derive(Debug)]
+enum Peer {
+    /// A user who has logged in with ssh.
+    Client,
+    /// The [reader](crate::reader) of a commit by these authors.
+    #[cfg(target_os = "linux")]
+    Reader(std::sync::Arc<dyn builder::Tenant>),
+}
 
 impl Link {
     pub(crate) fn new(stream: UnixStream) -> Link {
-        Link(Mutex::new(BufReader::new(stream)))
+        Link {
+            stream: Mutex::new(BufReader::new(stream)),
+            peer: Peer::Client,
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    pub(crate) fn to_reader(
+        stream: UnixStream,
+        tenant: std::sync::Arc<dyn builder::Tenant>,
+    ) -> Link {
+        Link {
+            peer: Peer::Reader(tenant),
+            ..Link::new(stream)
+        }
+    }
+
+    /// Whether the other end is the reader of a commit, which has no rights on this host.
+    pub(crate) fn is_to_reader(&self) -> bool {
+        !matches!(self.peer, Peer::Client)
+    }
+
+    /// Returns the authors of the commit that the other end reads.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn tenant(&self) -> Option<&std::sync::Arc<dyn builder::Tenant>> {
+        match &self.peer {
+            Peer::Client => None,
+            Peer::Reader(tenant) => Some(tenant),
+        }
     }
 
     pub(crate) fn ask<T: DeserializeOwned>(&self, ask: &CallerRequest) -> io::Result<T> {
@@ -31,7 +71,7 @@ impl Link {
     }
 
     fn begin(&self, ask: &CallerRequest) -> io::Result<MutexGuard<'_, BufReader<UnixStream>>> {
-        let mut stream = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
         wire::send(stream.get_mut(), ask)?;
         Ok(stream)
     }
@@ -39,10 +79,16 @@ impl Link {
     /// Lists a tree that the caller has offered. If there are `names`, other entries of its top
     /// directory may be left out.
     pub fn list(&self, root: &Path, names: Vec<String>) -> io::Result<Listing> {
-        self.ask(&CallerRequest::List {
+        let mut listing: Listing = self.ask(&CallerRequest::List {
             root: root.to_owned(),
             names,
-        })
+        })?;
+        tree::check(&listing).map_err(at(root))?;
+
+        if self.is_to_reader() {
+            tree::make_plain(&mut listing).map_err(at(root))?;
+        }
+        Ok(listing)
     }
 
     /// Returns the [fingerprint](tree::fingerprint) of a tree that the caller has offered. Unlike

@@ -4,12 +4,14 @@
 //! any name. The plain text only passes through pipes.
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sys::debug_log::Logged;
 
@@ -22,20 +24,69 @@ const VALUE_PREFIX: &str = "ENC[AES256_GCM,data:";
 /// Some editors put this at the beginning of a file.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
+const ADVICE_FOR_USER: &str = "check that this user has one of the file's keys";
+pub(crate) const ADVICE_FOR_FOLLOWER: &str =
+    "add the key of `minictl follow ls --format '{{.PublicKey}}'` to its recipients";
+
 /// Whose keys decrypt a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keys {
+#[derive(Clone, Copy, Debug)]
+pub enum Keys<'a> {
     /// Those of the person who has typed the command.
     OfUser,
     /// That of a project's follower, or one of the host.
     OfProject,
-    /// Only that of a stack's follower. `sops` gets no network, because the file could make it ask
-    /// any address, or a key service that trusts this host.
-    OfStack,
+    /// That of a stack's follower, which only the parent of this process has.
+    OfStack(&'a dyn KeyHolder),
+}
+
+/// A process with a key that this one must not see.
+pub trait KeyHolder: Debug + Send + Sync {
+    /// Returns the plain text of a file, or why it is not known.
+    fn decrypt(&self, format: Format, content: &[u8]) -> Result<Vec<u8>, String>;
+}
+
+/// The formats of encrypted files.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Format {
+    /// Any file, as one value in JSON.
+    Binary,
+    /// Lines of `NAME=VALUE`.
+    Dotenv,
+    /// Sections with such lines.
+    Ini,
+    /// JSON whose values are encrypted.
+    Json,
+    /// YAML whose values are encrypted.
+    Yaml,
+}
+
+impl Format {
+    /// Returns the arguments with which `sops` decrypts its standard input.
+    pub(crate) fn arguments(self) -> [&'static str; 6] {
+        let name = self.name();
+        [
+            "--decrypt",
+            "--input-type",
+            name,
+            "--output-type",
+            name,
+            "/dev/stdin",
+        ]
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Format::Binary => "binary",
+            Format::Dotenv => "dotenv",
+            Format::Ini => "ini",
+            Format::Json => "json",
+            Format::Yaml => "yaml",
+        }
+    }
 }
 
 /// Returns the plain text of a file with this content; `None` if it is not encrypted.
-pub fn decrypt(path: &Path, content: &[u8], keys: Keys) -> io::Result<Option<Vec<u8>>> {
+pub fn decrypt(path: &Path, content: &[u8], keys: Keys<'_>) -> io::Result<Option<Vec<u8>>> {
     let failure = |why| io::Error::other(format!("it is encrypted with SOPS, and {why}"));
     let content = content.strip_prefix(BYTE_ORDER_MARK).unwrap_or(content);
     let Some(format) = format(path, content) else {
@@ -49,8 +100,12 @@ pub fn decrypt(path: &Path, content: &[u8], keys: Keys) -> io::Result<Option<Vec
 
     let mut known = DECRYPTED.lock().unwrap_or_else(PoisonError::into_inner);
     if !known.contains_key(content) {
-        let plain = run(format, content, keys).map_err(failure)?;
-        known.insert(content.to_vec(), plain);
+        let plain = match keys {
+            Keys::OfUser => plain_text(run(format, content), ADVICE_FOR_USER),
+            Keys::OfProject => plain_text(run(format, content), ADVICE_FOR_FOLLOWER),
+            Keys::OfStack(parent) => parent.decrypt(format, content),
+        };
+        known.insert(content.to_vec(), plain.map_err(failure)?);
     }
     Ok(known.get(content).cloned())
 }
@@ -60,9 +115,9 @@ pub(crate) fn looks_encrypted(content: &[u8]) -> bool {
     str::from_utf8(content).is_ok_and(|text| text.contains(VALUE_PREFIX))
 }
 
-/// Returns the name that `sops` has for the format of an encrypted file. Each format has the
-/// file's message authentication code in a place of its own.
-fn format(path: &Path, content: &[u8]) -> Option<&'static str> {
+/// Returns the format of an encrypted file. Each format has the file's message authentication code
+/// in a place of its own.
+fn format(path: &Path, content: &[u8]) -> Option<Format> {
     let text = str::from_utf8(content).ok()?;
     if !text.contains("ENC[") {
         return None;
@@ -74,7 +129,11 @@ fn format(path: &Path, content: &[u8]) -> Option<&'static str> {
         let is_wrapped = document.len() == 2
             && document.get("data").is_some_and(Value::is_string)
             && path.extension().is_none_or(|extension| extension != "json");
-        return Some(if is_wrapped { "binary" } else { "json" });
+        return Some(if is_wrapped {
+            Format::Binary
+        } else {
+            Format::Json
+        });
     }
 
     let has_mac_after = |heading: &str, separator: char| {
@@ -82,11 +141,11 @@ fn format(path: &Path, content: &[u8]) -> Option<&'static str> {
         section.any(|line| is_mac(line, "mac", separator))
     };
     if text.lines().any(|line| is_mac(line, "sops_mac", '=')) {
-        Some("dotenv")
+        Some(Format::Dotenv)
     } else if has_mac_after("sops:", ':') {
-        Some("yaml")
+        Some(Format::Yaml)
     } else if has_mac_after("[sops]", '=') {
-        Some("ini")
+        Some(Format::Ini)
     } else {
         None
     }
@@ -97,63 +156,45 @@ fn is_mac(line: &str, name: &str, separator: char) -> bool {
         .is_some_and(|(key, value)| key.trim() == name && value.trim().starts_with("ENC["))
 }
 
-/// An error completes the sentence "it is encrypted with SOPS, and".
-fn run(format: &str, content: &[u8], keys: Keys) -> Result<Vec<u8>, String> {
+fn run(format: Format, content: &[u8]) -> io::Result<Output> {
     let mut command = Command::new("sops");
     command
-        .args(["--decrypt", "--input-type", format, "--output-type", format])
-        .arg("/dev/stdin")
+        .args(format.arguments())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     #[cfg(target_os = "linux")]
     sys::user_namespace::start_as_ordinary_user(&mut command);
 
-    let mut child = spawn(&mut command, keys).map_err(|error| match error.kind() {
+    let mut child = command.logged().spawn()?;
+    let mut input = child.stdin.take().expect("its input is a pipe");
+    thread::scope(|scope| {
+        // If it ends without reading everything, its status says why.
+        scope.spawn(move || input.write_all(content));
+        sys::program::finish(child)
+    })
+}
+
+/// Returns what `sops` has printed. An error completes the sentence "it is encrypted with SOPS,
+/// and", with `advice` if a key may be missing.
+pub(crate) fn plain_text(output: io::Result<Output>, advice: &str) -> Result<Vec<u8>, String> {
+    let output = output.map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
             "`sops` is not in the PATH; install it from https://github.com/getsops/sops/releases"
                 .to_owned()
         }
-        _ => format!("`sops` can't be started: {error}"),
+        _ => format!("`sops` has failed: {error}"),
     })?;
-    let mut input = child.stdin.take().expect("its input is a pipe");
-    let output = thread::scope(|scope| {
-        // If it ends without reading everything, its status says why.
-        scope.spawn(move || input.write_all(content));
-        sys::program::finish(child)
-    });
-    let output = output.map_err(|error| format!("`sops` has failed: {error}"))?;
-
     if output.status.success() {
         return Ok(output.stdout);
     }
+
     let complaint = String::from_utf8_lossy(&output.stderr);
     let first_line = complaint.trim().lines().next().unwrap_or_default();
-    let advice = match keys {
-        Keys::OfUser => "check that this user has one of the file's keys",
-        Keys::OfProject | Keys::OfStack => {
-            "add the key of `minictl follow ls --format '{{.PublicKey}}'` to its recipients"
-        }
-    };
     Err(format!(
         "`sops` can't decrypt it: {}; {advice}",
         first_line.trim_end_matches('.')
     ))
-}
-
-fn spawn(command: &mut Command, keys: Keys) -> io::Result<Child> {
-    if keys != Keys::OfStack {
-        return command.logged().spawn();
-    }
-
-    // A namespace belongs to a thread, and its children inherit it.
-    let without_network = || {
-        #[cfg(target_os = "linux")]
-        nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET)?;
-        command.logged().spawn()
-    };
-    let spawned = thread::scope(|scope| scope.spawn(without_network).join());
-    spawned.expect("starting a program doesn't panic")
 }
 
 #[cfg(test)]
@@ -181,7 +222,7 @@ mod tests {
             ("a.json", r#"{"sops": "ENC[b]"}"#, None),
         ] {
             let found = format(Path::new(name), content.as_bytes());
-            assert_eq!(found, expected, "{name}: {content}");
+            assert_eq!(found.map(Format::name), expected, "{name}: {content}");
         }
     }
 }

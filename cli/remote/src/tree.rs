@@ -10,7 +10,7 @@ use std::os::unix::fs::{
     FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
 };
 use std::panic::resume_unwind;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
@@ -165,6 +165,46 @@ fn read_files(root: &Path, files: &[(PathBuf, Metadata)]) -> io::Result<Listing>
     Ok(listing)
 }
 
+/// Fails unless a listing from another party describes a tree. Otherwise, making a copy of it could
+/// write outside the copy, by way of `..` or of a link.
+pub(crate) fn check(listing: &Listing) -> io::Result<()> {
+    for path in listing.keys() {
+        let is_below = path
+            .components()
+            .all(|part| matches!(part, Component::Normal(_)));
+        let is_in_directory = path.parent().is_none_or(|parent| {
+            listing
+                .get(parent)
+                .is_some_and(|entry| entry.content == Content::Directory)
+        });
+        if !is_below || !is_in_directory {
+            return Err(io::Error::other(format!(
+                "the listing has {}, which is not in one of its directories",
+                path.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Leaves to a listing only what a commit can have: its files belong to root, and have no special
+/// permissions.
+///
+/// # Errors
+/// The tree itself is a link. Its copy would stand for any path of this host.
+pub(crate) fn make_plain(listing: &mut Listing) -> io::Result<()> {
+    let top = listing.get(Path::new(""));
+    if top.is_some_and(|top| matches!(top.content, Content::Link(_))) {
+        return Err(io::Error::other("it is a symbolic link"));
+    }
+
+    for entry in listing.values_mut() {
+        entry.owner = (0, 0);
+        entry.mode &= 0o777;
+    }
+    Ok(())
+}
+
 /// What tells two versions of a tree apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareBy {
@@ -293,6 +333,48 @@ fn set_attributes(path: &Path, entry: &Entry) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Makes a listing of names with a kind each: `name/`, `name@` for a link, or a file.
+    fn listing(names: &[&str]) -> Listing {
+        let entry = |name: &&str| {
+            let content = match name.chars().last() {
+                Some('/') => Content::Directory,
+                Some('@') => Content::Link("/".to_owned()),
+                _ => Content::File(String::new()),
+            };
+            let entry = Entry {
+                content,
+                mode: 0o4755,
+                owner: (7, 7),
+                modified: 0,
+            };
+            (name.trim_end_matches(['/', '@']).into(), entry)
+        };
+        names.iter().map(entry).collect()
+    }
+
+    #[test]
+    fn a_listing_of_another_party_stays_inside_its_copy() {
+        for (names, is_tree) in [
+            (&["/", "a/", "a/b", "c@"][..], true),
+            (&["/", "a@", "a/b"], false),
+            (&["/", "a/b"], false),
+            (&["/", "../", "../a"], false),
+            (&["/", "/a"], false),
+            (&["@", "a"], false),
+        ] {
+            assert_eq!(check(&listing(names)).is_ok(), is_tree, "{names:?}");
+        }
+
+        assert!(make_plain(&mut listing(&["@"])).is_err());
+        let mut plain = listing(&["/", "a"]);
+        make_plain(&mut plain).unwrap();
+        assert!(
+            plain
+                .values()
+                .all(|entry| entry.mode == 0o755 && entry.owner == (0, 0))
+        );
+    }
 
     #[test]
     fn a_fingerprint_covers_the_files_of_all_threads() {

@@ -27,11 +27,12 @@ pub(crate) enum FollowCommand {
 Examples:
   minictl follow add git@github.com:me/shop.git#main
   minictl follow add https://github.com/me/apps.git#main:blog --interval 5m
+  minictl follow add https://me@git.example.org/me/shop.git#main --password-stdin <token.txt
   minictl follow add git@github.com:me/shop.git#main --allow host=shop.example.org
 
 The server polls the branch, builds the images and runs `up`. It makes an ssh key for a private repository, and prints the public half.
 On one server, anybody who can push to the branch is root there. In a cluster, they have the rights of a deploy key.
-To change a setting, type the command again with all of its options.")]
+To change a setting, type the command again with all of its options. The password is kept.")]
 pub(crate) struct AddArgs {
     /// The repository, the branch, and the directory of the compose files if that is not the top
     #[arg(value_name = "URL#BRANCH[:DIR]")]
@@ -54,7 +55,14 @@ pub(crate) struct AddArgs {
     /// In a cluster, change a quota, as for 'key create'
     #[arg(long, value_name = "NAME=AMOUNT", value_parser = quota)]
     pub(crate) quota: Vec<(String, u64)>,
-    /// Deploy a project of this host, even on a manager
+    /// Read the password or the token for an address such as https://USER@HOST/PATH from standard
+    /// input
+    #[arg(long)]
+    pub(crate) password_stdin: bool,
+    /// Trust the key that the ssh server has now, although it had another one before
+    #[arg(long)]
+    pub(crate) new_host_key: bool,
+    /// Deploy a project of this host, even in a cluster. Anybody who can push is then root here
     #[arg(long)]
     pub(crate) local: bool,
 }

@@ -26,6 +26,9 @@ fn perform(line: CommandLine) -> Outcome {
         Command::Internal(Noun {
             verb: InternalCommand::DeployCommit,
         }) => return deploy_commit::deploy(line.global),
+        Command::Internal(Noun {
+            verb: InternalCommand::ReadCommit,
+        }) => return deploy_commit::reader::read(),
         _ => return dispatch::typed_here(line, Some(&Linux)),
     };
 

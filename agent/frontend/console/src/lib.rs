@@ -10,6 +10,7 @@ pub mod raw;
 pub mod screen;
 pub mod signals;
 pub mod size;
+pub mod text;
 
 use std::io::{self, IsTerminal, Write};
 

@@ -2,7 +2,7 @@
 
 use dockerfile::ImageName;
 use engine::{Engine, ErrorKind};
-use images::{Image, Lease, Origin, Platform, Reference};
+use images::{Digest, Image, Lease, Origin, Platform, Reference};
 
 use crate::document::Document;
 use crate::error::{Error, Result};
@@ -41,12 +41,17 @@ pub(crate) fn resolve(
         _ => {}
     }
 
-    if let Some(tenant) = &request.tenant
-        && let Some(registry) = tenant.forbidden_registry(&name.reference)
+    if let Some(id) = earlier_build(request, &name.reference)
+        && let Some(built) = open(engine, lease, &engine.images().get(&id.to_string())?)?
+        && platform.rank(&built.platform).is_some()
     {
-        return Err(Error::Invalid(format!(
-            "{registry} is an address of this host; follow the branch with `--allow registry={registry}`"
-        )));
+        step.mark_cached();
+        return Ok(built);
+    }
+
+    if let Some(tenant) = &request.tenant {
+        let checked = tenant.check_image(&name.reference);
+        checked.map_err(|refusal| Error::Invalid(refusal.to_string()))?;
     }
 
     match engine.images().get(&name.reference) {
@@ -80,6 +85,11 @@ pub(crate) fn resolve(
             "a layer of {source} is missing from the store; repair it with `minictl image verify`"
         ))
     })
+}
+
+fn earlier_build<'a>(request: &'a Request, name: &str) -> Option<&'a Digest> {
+    let reference: Reference = name.parse().ok()?;
+    request.earlier_builds.get(&reference.canonical())
 }
 
 pub(crate) fn platform(text: &str) -> Result<Platform> {

@@ -1,7 +1,7 @@
 //! A build from beginning to end: read the Dockerfile, plan, build the stages, write the result.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 
 use dockerfile::{Dockerfile, Input, Options, Plan, PlanOutcome};
 use engine::Engine;
@@ -58,6 +58,7 @@ pub fn solve(engine: &Engine, request: &Request, progress: &dyn Progress) -> Res
         contexts: BTreeMap::new(),
         images: BTreeMap::new(),
         stages: Vec::new(),
+        turn: Mutex::new(()),
     };
     let instructions = tracker.step("load the Dockerfile", |step| {
         // A client is only asked for files when the plan says which.
@@ -252,6 +253,7 @@ fn prepare(
             Source::Client(client, name) => Context::of_client(
                 engine,
                 &session.cache,
+                request,
                 &**client,
                 name,
                 &Vec::from_iter(paths),

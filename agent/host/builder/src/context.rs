@@ -90,12 +90,13 @@ impl<'a> Context<'a> {
     pub(crate) fn of_client(
         engine: &Engine,
         cache: &Cache,
+        request: &Request,
         client: &dyn Client,
         name: &str,
         paths: &[String],
         step: &Running<'_>,
     ) -> Result<Context<'a>> {
-        let key = cache::key(&(client.key(name), paths)).hex();
+        let key = request.scoped(cache::key(&(client.key(name), paths))).hex();
         let create = |path: &Path| fs::create_dir(path).map_err(Error::io("create", path));
         let (place, _lock) = cache_directory::lock(
             engine,

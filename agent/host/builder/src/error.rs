@@ -34,6 +34,11 @@ pub enum Error {
     /// The kernel has killed the command of `RUN`.
     #[error("the command ran out of memory and was killed")]
     OutOfMemory,
+    /// The command of `RUN` has needed more memory than its tenant may use.
+    #[error(
+        "the command was killed at its limit of {0} of memory; that is the `--quota memory` of `minictl follow add`, and at most half of the server's memory"
+    )]
+    MemoryLimit(spec::size::ByteSize),
     /// The build was interrupted, or another stage has failed.
     #[error("the build was cancelled")]
     Cancelled,

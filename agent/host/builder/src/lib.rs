@@ -44,6 +44,7 @@ mod request;
 mod run;
 mod session;
 mod stage;
+mod tenant;
 
 pub use build::{build, solve};
 pub use built::BuiltImages;
@@ -56,3 +57,4 @@ pub use progress::{Event, Outcome, Progress};
 pub use prune::{CacheItem, CacheKind, PruneReport, PruneSpec, cache_usage, prune, trim_cache};
 pub use remote::download;
 pub use request::{Dockerfile, Request, Secret, Source, layout_reference};
+pub use tenant::{StepLimits, Tenant};

@@ -9,12 +9,12 @@ use images::{Digest, Layout, LayoutDirectory};
 use spec::limit::Ulimit;
 use spec::network::{ExtraHost, NetworkAttach};
 use spec::size::ByteSize;
-use spec::tenant::Tenant;
 
 use crate::built::BuiltImages;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::exporter::{ExternalCache, Output};
+use crate::tenant::Tenant;
 
 /// A build.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +25,9 @@ pub struct Request {
     pub dockerfile: Dockerfile,
     /// Additional contexts. They replace stages and images of the same name.
     pub contexts: BTreeMap<String, Source>,
+    /// The IDs of images that stand for their canonical names in this build, whatever the names
+    /// mean for others. They are the earlier builds of the same deployment.
+    pub earlier_builds: BTreeMap<String, Digest>,
     /// The values for `ARG` instructions. `SOURCE_DATE_EPOCH` also sets the times in the image.
     pub args: BTreeMap<String, String>,
     /// The stage to build; `None` is the last one.
@@ -67,17 +70,15 @@ pub struct Request {
     pub allow_host_network: bool,
     /// The Dockerfile may use `RUN --security=insecure`.
     pub allow_privileged: bool,
-    /// A party that has no rights on this host, if the build is theirs. It then shares
-    /// no cache with others, gets its base images from their registries, and can't make this host
-    /// download anything else.
-    pub tenant: Option<Tenant>,
+    /// The party that has no rights on this host, if the build is theirs.
+    pub tenant: Option<Arc<dyn Tenant>>,
 }
 
 impl Request {
     /// Returns a key of the cache that only builds of the same tenant have.
     pub(crate) fn scoped(&self, key: Digest) -> Digest {
         match &self.tenant {
-            Some(tenant) => crate::cache::key(&(&tenant.name, key)),
+            Some(tenant) => crate::cache::key(&(tenant.name(), key)),
             None => key,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
 
 use dockerfile::{ImageName, Input};
 use engine::Engine;
@@ -33,6 +33,8 @@ pub(crate) struct Session<'a> {
     pub(crate) images: BTreeMap<ImageName, Document>,
     /// The result of each stage of the plan; `None` if it has failed.
     pub(crate) stages: Vec<OnceLock<Option<Document>>>,
+    /// Held by a `RUN` step, if the steps of this build take turns.
+    pub(crate) turn: Mutex<()>,
 }
 
 impl Session<'_> {

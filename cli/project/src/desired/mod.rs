@@ -233,6 +233,8 @@ impl Template<'_> {
             spec.container.labels.insert(label.to_owned(), value);
         }
         spec.name = Some(name);
+        // Another deployment may move the tag before the container is created.
+        spec.image_id = Some(self.image_id.clone());
         spec.write_access = writers::write_access(project, service);
         Ok(spec)
     }

@@ -23,6 +23,7 @@ use crate::commands::stack::up::{WaitArgs, follow};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
+use remote::StackFiles;
 
 pub(super) fn adopt(args: &AdoptArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
@@ -177,7 +178,8 @@ impl Frontend for Command<'_> {
         };
 
         let mut spec = stack.spec.clone();
-        let listings = sender.send(&mut spec, &stack.spec, &stack.sources, &stack.request)?;
+        let files = StackFiles::new(stack.spec.clone(), stack.sources.clone(), &stack.request);
+        let listings = sender.send(&mut spec, &files)?;
         Ok((spec, listings))
     }
 

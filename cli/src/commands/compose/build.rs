@@ -2,7 +2,8 @@
 
 use console::warn;
 
-use super::images::{BuildOptions, build_all, report_each};
+use super::build_images::{BuildOptions, Naming, build_all};
+use super::images::report_each;
 use super::push::push_all;
 use crate::arguments::compose::images::BuildArgs;
 use crate::commands::compose::source::ProjectSource;
@@ -38,6 +39,7 @@ pub(super) fn build(args: &BuildArgs, source: &ProjectSource, invocation: &Invoc
         no_cache: args.no_cache,
         pull: args.pull,
         quiet: args.quiet,
+        naming: Naming::ImageAndTags,
     };
     build_all(
         &invocation.engine()?,

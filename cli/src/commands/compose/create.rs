@@ -28,9 +28,10 @@ pub(super) fn create(
             .create
             .dry_run(&engine, &project, &services, &options, &invocation.caller);
     }
-    args.create
-        .images
-        .ensure(&engine, &project, &services, &invocation.caller)?;
+
+    let images = &args.create.images;
+    let project = images.ensure(&engine, &project, &services, &invocation.caller)?;
+    let services = project::select(&project, &args.services, true)?;
     uploads.send(&engine, &project, &services)?;
     detached(&engine, &project, &services, &options)
 }

@@ -1,36 +1,35 @@
 //! Gets the images of services onto this host.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use builder::{Dockerfile, Source};
-use compose::{Build, Project, Service};
+use compose::{Project, Service};
 use engine::Engine;
 use project::{Event, Runner};
 use remote::Caller;
 use spec::mode::PullPolicy;
-use spec::network::NetworkAttach;
 
+use super::build_images::{BuildOptions, Built, Naming, build_all};
 use super::source::report;
 use super::uploads::Uploads;
 use crate::arguments::compose::project::{ImageArgs, Settings};
 use crate::arguments::image::build::ProgressMode;
 use crate::commands::compose::source::ProjectSource;
-use crate::commands::image::build::{build_image, caches};
 use crate::failure::Failure;
 use crate::invocation::Invocation;
 use crate::progress::{Reporter, Target};
 
 impl ImageArgs {
     /// Pulls and builds the images of services, as their policies say. An image that can be built
-    /// is built if it can't be pulled.
+    /// is built if it can't be pulled. Returns the project with the IDs of those that were built.
     pub(super) fn ensure(
         &self,
         engine: &Engine,
         project: &Project,
         services: &[&Service],
         caller: &Caller,
-    ) -> Result<(), Failure> {
-        self.provide(engine, project, services, false, caller)
+    ) -> Result<Project, Failure> {
+        let built = self.provide(engine, project, services, false, caller)?;
+        Ok(built.pinned_in(project))
     }
 
     /// Works like [`ensure`](Self::ensure), but with `dry_run` it only reports what it would pull
@@ -42,7 +41,7 @@ impl ImageArgs {
         services: &[&Service],
         dry_run: bool,
         caller: &Caller,
-    ) -> Result<(), Failure> {
+    ) -> Result<Built, Failure> {
         let hooks = hook_images(services);
         let services: Vec<&Service> = services.iter().copied().chain(&hooks).collect();
         let to_pull = self.to_pull(engine, &services);
@@ -50,7 +49,7 @@ impl ImageArgs {
         if dry_run {
             report_each(&to_pull, "Would be pulled");
             report_each(&self.to_build(engine, &services), "Would be built");
-            return Ok(());
+            return Ok(Built::default());
         }
 
         for (image, failure) in pull_all(engine, project, &to_pull, self.quiet_pull) {
@@ -60,14 +59,25 @@ impl ImageArgs {
         }
 
         let to_build = self.to_build(engine, &services);
-        let options = BuildOptions::quiet(self.quiet_build);
-        build_all(engine, project, &to_build, &options, caller)?;
+        let mut options = BuildOptions::quiet(self.quiet_build);
+        // Two followed branches of one repository have the same names for different code.
+        if caller.is_unattended() {
+            options.naming = Naming::OnlyTags;
+        }
+        let built = build_all(engine, project, &to_build, &options, caller)?;
 
         // Two services may want one name for different platforms. No container is touched then.
         for service in services {
-            require_image(engine, project, service)?;
+            match built.id_of(image_of(service)) {
+                Some(id) => drop(
+                    engine
+                        .images()
+                        .get_for(&id, service.host.platform.as_deref())?,
+                ),
+                None => require_image(engine, project, service)?,
+            }
         }
-        Ok(())
+        Ok(built)
     }
 
     fn to_pull<'a>(&self, engine: &Engine, services: &[&'a Service]) -> Vec<&'a Service> {
@@ -191,7 +201,7 @@ pub(super) fn report_each(services: &[&Service], text: &str) {
     }
 }
 
-fn report_image(name: &str, text: &str, quiet: bool) {
+pub(super) fn report_image(name: &str, text: &str, quiet: bool) {
     if !quiet {
         report(Event::Progress {
             kind: "Image",
@@ -203,137 +213,6 @@ fn report_image(name: &str, text: &str, quiet: bool) {
 
 pub(super) fn image_of(service: &Service) -> &str {
     &service.spec.task.container.image
-}
-
-/// What a command line adds to the `build` of each service.
-#[derive(Debug, Default)]
-pub(crate) struct BuildOptions {
-    pub(super) args: BTreeMap<String, String>,
-    pub(super) no_cache: bool,
-    pub(super) pull: bool,
-    pub(super) quiet: bool,
-}
-
-impl BuildOptions {
-    pub(super) fn quiet(quiet: bool) -> Self {
-        BuildOptions {
-            quiet,
-            ..BuildOptions::default()
-        }
-    }
-}
-
-/// Builds the images of services, one after another. Signals must not be caught meanwhile.
-pub(crate) fn build_all(
-    engine: &Engine,
-    project: &Project,
-    services: &[&Service],
-    options: &BuildOptions,
-    caller: &Caller,
-) -> Result<(), Failure> {
-    let progress = if options.quiet {
-        ProgressMode::Quiet
-    } else {
-        Settings::current().steps()
-    };
-
-    for service in project::build_order(project, services)? {
-        let Some(build) = &service.host.build else {
-            continue;
-        };
-        report_image(image_of(service), "Building", options.quiet);
-        let request = request(project, service, build, options, caller)?;
-        build_image(engine, &request, progress)?;
-
-        engine
-            .images()
-            .note_built(&project.name, &service.name, &request.tags)?;
-        report_image(image_of(service), "Built", options.quiet);
-    }
-
-    Ok(())
-}
-
-fn request(
-    project: &Project,
-    service: &Service,
-    build: &Build,
-    options: &BuildOptions,
-    caller: &Caller,
-) -> Result<builder::Request, Failure> {
-    let Build {
-        context,
-        dockerfile,
-        dockerfile_inline,
-        args,
-        target,
-        tags,
-        labels,
-        network,
-        extra_hosts,
-        shm_size,
-        ulimits,
-        secrets,
-        ssh,
-        contexts,
-        no_cache,
-        no_cache_stages,
-        cache_from,
-        cache_to,
-        pull,
-        platform,
-        // These say when it is built, not how.
-        always: _,
-        is_only_source: _,
-    } = build.clone();
-
-    let source = |text: &str| {
-        let name = text.strip_prefix("service:");
-        match project
-            .services
-            .iter()
-            .find(|other| Some(&*other.name) == name)
-        {
-            Some(other) => Source::Image(image_of(other).to_owned()),
-            None => Source::parse(text, &project.directory),
-        }
-    };
-
-    let request = builder::Request {
-        context: source(&context),
-        dockerfile: match (dockerfile, dockerfile_inline) {
-            (Some(path), _) => Dockerfile::Path(path),
-            (None, Some(text)) => Dockerfile::Text(text),
-            (None, None) => Dockerfile::Default,
-        },
-        contexts: contexts
-            .into_iter()
-            .map(|(name, text)| (name, source(&text)))
-            .collect(),
-        args: args.into_iter().chain(options.args.clone()).collect(),
-        target,
-        platform: service.host.platform.clone().or(platform),
-        tags: [image_of(service).to_owned()]
-            .into_iter()
-            .chain(tags)
-            .collect(),
-        labels,
-        pull: pull || options.pull,
-        no_cache: no_cache || options.no_cache,
-        secrets: secrets.into_iter().map(remote::build::secret).collect(),
-        ssh,
-        allow_host_network: network == Some(NetworkAttach::Host),
-        network,
-        extra_hosts,
-        shm_size,
-        ulimits,
-        no_cache_stages,
-        cache_from: caches("cache_from", &cache_from, &project.directory)?,
-        cache_to: caches("cache_to", &cache_to, &project.directory)?,
-        ..builder::Request::default()
-    };
-
-    Ok(remote::build::adapt(request, caller)?)
 }
 
 /// Pulls the images of services, several at a time. Returns those that can't be pulled, each with

@@ -5,6 +5,7 @@ mod adopt;
 mod application;
 mod attach;
 mod build;
+pub(crate) mod build_images;
 pub(crate) mod by_name;
 mod commit;
 mod config;
@@ -58,7 +59,8 @@ use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use application::{Application, IfMissing};
 use source::ProjectSource;
-pub(crate) use source::report;
+pub(crate) use source::{REMOVE_ORPHANS, report};
+pub(crate) use stack::up_from_commit;
 
 impl ComposeCommand {
     /// Whether it follows `--dry-run`, or changes nothing anyway.

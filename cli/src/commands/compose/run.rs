@@ -20,13 +20,16 @@ pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invoca
     args.read_variables(source)?;
     let name = &args.service_and_command[..1];
     let (project, uploads) = super::images::load_to_run(source, name, invocation)?;
-    let service = project::select(&project, name, false)?[0];
-    let mut needed = project::select(&project, name, !args.no_deps)?;
+    let needed = project::select(&project, name, !args.no_deps)?;
     let mounts = args.mounts(&invocation.caller)?;
     let change = args.change()?;
     let engine = invocation.engine()?;
-    args.images
+
+    let project = args
+        .images
         .ensure(&engine, &project, &needed, &invocation.caller)?;
+    let service = project::select(&project, name, false)?[0];
+    let mut needed = project::select(&project, name, !args.no_deps)?;
     uploads.send(&engine, &project, &needed)?;
     needed.retain(|other| other.name != service.name);
     let runner = Runner::new(&engine, &project.name, &report);

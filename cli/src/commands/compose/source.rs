@@ -12,7 +12,8 @@ use crate::arguments::compose::project::{Progress, ProjectArgs, Settings};
 use crate::failure::{Failure, Outcome, for_each};
 use crate::invocation::Invocation;
 
-const REMOVE_ORPHANS: &str = "COMPOSE_REMOVE_ORPHANS";
+/// The variable that stands for `--remove-orphans`.
+pub(crate) const REMOVE_ORPHANS: &str = "COMPOSE_REMOVE_ORPHANS";
 
 /// The project that a command line means. Its files are read when they are needed.
 pub(super) struct ProjectSource {

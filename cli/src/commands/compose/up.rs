@@ -136,9 +136,10 @@ pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocati
     if args.watch {
         return watching(&args, &engine, &project, &services);
     }
-    args.create
-        .images
-        .ensure(&engine, &project, &services, &invocation.caller)?;
+
+    let images = &args.create.images;
+    let project = images.ensure(&engine, &project, &services, &invocation.caller)?;
+    let services = project::select(&project, &args.services, !args.no_deps)?;
     uploads.send(&engine, &project, &services)?;
     if args.detach || args.wait || args.no_start {
         let options = args.options(&services);

@@ -1,40 +1,43 @@
 //! `minictl follow add`.
 
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, SystemTime};
 
 use console::warn;
-use follow::{Error, Remote, Source, Store};
+use follow::{Error, Remote, Source, Store, Trust};
 use model::following::{Follower, FollowerSpec};
 use orchestrator::following::note_check;
 use project::Runner;
 
 use super::now::check_and_report;
-use super::scope::{host_store, store_of};
+use super::scope::{cluster_store, host_store};
 use crate::arguments::follow::AddArgs;
 use crate::commands::system::timer::has_timer;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
 pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
-    let source: Source = args.source.parse()?;
+    let mut source = read_source(&args, invocation)?;
     let name = checked_name(args.name.clone().unwrap_or_else(|| source.default_name()))?;
     let store = choose_store(&name, args.local, invocation)?;
-    let spec = follower_spec(args, &source, &store)?;
 
     let known = store.load()?.followers.remove(&name);
-    if let Some(known) = known.as_ref().map(|known| Source::of(&known.spec))
-        && !known.is_same(&source)
-        && !spec.is_named
-    {
-        return Err(Failure::new(format!(
-            "{name} follows {known}; to change that, add `--name {name}`, or choose another name"
-        )));
+    if let Some(earlier) = known.as_ref().map(|known| Source::of(&known.spec)) {
+        if !earlier.is_same(&source) && args.name.is_none() {
+            return Err(Failure::new(format!(
+                "{name} follows {earlier}; to change that, add `--name {name}`, or choose another name"
+            )));
+        }
+        source.keep_login(&earlier);
     }
-    let mut follower = Follower {
-        spec,
-        known_hosts: String::new(),
-        ..known.unwrap_or_default()
-    };
+
+    let mut follower = known.unwrap_or_default();
+    if args.new_host_key {
+        follower.known_hosts.clear();
+    }
+    follower.spec = follower_spec(args, &source, &store)?;
     if follower.private_key.is_empty() {
         match follow::add_key(&mut follower, &name) {
             Err(Error::NotInstalled(..)) if !source.uses_ssh() => {}
@@ -42,7 +45,7 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
         }
     }
 
-    let refusal = try_repository(&mut follower, &source)?;
+    let refusal = try_repository(&mut follower, &source, &store)?;
     note_check(
         &mut follower.outage,
         refusal.as_deref(),
@@ -50,6 +53,9 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
     );
     save(&store, &name, &follower)?;
     print(&format!("{name} follows {source}\n"))?;
+    if matches!(store, Store::Host(_)) {
+        print("It is a project, so anybody who can push to that branch is root on this host.\n")?;
+    }
     if matches!(store, Store::Host(_)) && !has_timer(invocation)? {
         warn(
             "new commits are only found if mini-jobs.timer is active, or something else runs `minictl system jobs --run` every minute",
@@ -71,6 +77,29 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
     check_and_report(&store, &name, false, invocation)
 }
 
+/// Returns the source with its password, and warns of what others can read.
+fn read_source(args: &AddArgs, invocation: &Invocation) -> Result<Source, Failure> {
+    let mut source: Source = args.source.parse()?;
+    if source.has_password() {
+        warn("other users can see a password on the command line; use --password-stdin");
+    }
+    if source.is_unencrypted() {
+        warn(&format!(
+            "{source} is not encrypted, so anybody on the way can read its password and have their own code deployed; use https:// or ssh"
+        ));
+    }
+
+    if args.password_stdin {
+        invocation.caller.open_input(false)?;
+        let input = io::read_to_string(io::stdin())?;
+        match input.trim_end_matches(['\r', '\n']) {
+            "" => return Err(Failure::new("standard input has no password")),
+            password => source.set_password(password)?,
+        }
+    }
+    Ok(source)
+}
+
 /// Fails unless an application can have this name.
 fn checked_name(name: String) -> Result<String, Failure> {
     if name.is_empty() {
@@ -85,18 +114,23 @@ fn checked_name(name: String) -> Result<String, Failure> {
     compose::project_name(&request).map_err(|error| Failure::of(&error))
 }
 
-/// As with `up`, an application stays what it is, and a new one is a stack in a cluster.
+/// In a cluster, a new application is a stack. The authors of a project are root on its host, so
+/// there it takes `--local` to follow one.
 fn choose_store(name: &str, is_local: bool, invocation: &Invocation) -> Result<Store, Failure> {
-    if is_local {
+    if is_local || invocation.is_local() && !invocation.is_member() {
         return host_store(invocation);
     }
+
     if invocation.is_local() {
         let engine = invocation.engine_without_heal()?;
-        if !Runner::new(&engine, name, &|_| {}).containers()?.is_empty() {
-            return host_store(invocation);
+        let has_containers = !Runner::new(&engine, name, &|_| {}).containers()?.is_empty();
+        if has_containers || host_store(invocation)?.load()?.followers.contains_key(name) {
+            return Err(Failure::new(format!(
+                "{name} is a project of this host, so anybody who can push to its branch would be root here; accept that with --local, make a stack of it with `minictl compose adopt`, or choose another --name"
+            )));
         }
     }
-    store_of(name, invocation)
+    cluster_store(invocation)
 }
 
 fn follower_spec(args: AddArgs, source: &Source, store: &Store) -> Result<FollowerSpec, Failure> {
@@ -125,18 +159,41 @@ fn follower_spec(args: AddArgs, source: &Source, store: &Store) -> Result<Follow
 
 /// Reads the branch once, and notes the key of an ssh server. If that has answered, but refuses the
 /// follower's key, this returns its words. Any other failure is an error.
-fn try_repository(follower: &mut Follower, source: &Source) -> Result<Option<String>, Failure> {
-    let home = tempfile::tempdir()?;
-    let remote = Remote::open(follower, home.path())?;
+fn try_repository(
+    follower: &mut Follower,
+    source: &Source,
+    store: &Store,
+) -> Result<Option<String>, Failure> {
+    let trust = match store {
+        Store::Cluster(_) => Trust::for_stack()?,
+        Store::Host(_) => Trust::Full,
+    };
+
+    // It starts without host keys, so that a new one shows that the server has answered.
+    let known_hosts = std::mem::take(&mut follower.known_hosts);
+    let directory = tempfile::Builder::new()
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir()?;
+    let remote = Remote::open(follower, directory.path(), trust)?;
     let head = remote.head();
-    follower.known_hosts = remote.known_hosts()?;
+    let shown = remote.known_hosts()?;
+    follower.known_hosts = follow::add_host_keys(&known_hosts, &shown)?;
 
     match head {
         Ok(_) => Ok(None),
-        Err(Error::Program(_, refusal)) if !follower.known_hosts.is_empty() => Ok(Some(refusal)),
-        Err(error @ Error::Program(..)) if !source.uses_ssh() => Err(Failure::new(format!(
-            "can't read {source}: {error}\nFor a private repository, use its ssh address, or https://USER:TOKEN@HOST/PATH."
-        ))),
+        Err(Error::Program(_, refusal)) if !shown.is_empty() => Ok(Some(refusal)),
+        Err(error @ Error::Program(..))
+            if source.local_path().is_some() && trust == Trust::None =>
+        {
+            Err(Failure::new(format!(
+                "can't read {source}: {error}\nFor a stack, a repository on this host must be readable by all users."
+            )))
+        }
+        Err(error @ Error::Program(..)) if !source.uses_ssh() && !source.has_password() => {
+            Err(Failure::new(format!(
+                "can't read {source}: {error}\nFor a private repository, use its ssh address, or https://USER@HOST/PATH with --password-stdin."
+            )))
+        }
         Err(error) => Err(format!("can't read {source}: {}", sys::error::chain(&error)).into()),
     }
 }

@@ -3,8 +3,10 @@
 //! For a stack, that process has nothing but a deploy key, which lasts for this one deployment.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -14,9 +16,7 @@ use follow::branch::{self, Commit};
 use follow::{Ended, Error, Store, Workspace};
 use model::DeployKey;
 use nix::sys::stat::{Mode, umask};
-use remote::Checkout;
 use serde::{Deserialize, Serialize};
-use spec::tenant::Tenant;
 use tonic::Code;
 
 use crate::commands::key::create::issue;
@@ -29,13 +29,31 @@ const KEY_LIFE: Duration = Duration::from_hours(2);
 /// What the process that deploys a commit reads from its standard input.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Job {
-    pub(crate) checkout: Checkout,
+    pub(crate) kind: Kind,
+    /// The short ID of the commit.
+    pub(crate) commit: String,
+    /// The directory with its files.
+    pub(crate) tree: PathBuf,
+    /// The directory of the compose files in there.
+    pub(crate) directory: String,
+    /// The file with the follower's private key.
+    pub(crate) key_file: Option<PathBuf>,
     /// The name of the application.
     pub(crate) name: String,
     /// Whether that name overrides one in the files.
     pub(crate) is_named: bool,
     pub(crate) files: Vec<String>,
     pub(crate) env_files: Vec<String>,
+}
+
+/// What a commit is deployed as.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Project,
+    /// A stack, whose key has these quotas.
+    Stack {
+        quotas: BTreeMap<String, u64>,
+    },
 }
 
 /// Checks the branch of an application. The output of a deployment also goes to `echo`.
@@ -47,6 +65,8 @@ pub(crate) fn check(
 ) -> Result<(), Failure> {
     // The files of a commit are the same whoever has started the check.
     umask(Mode::S_IWGRP | Mode::S_IWOTH);
+    // When memory runs out, `git` must not be spared like the daemon.
+    engine::reset_oom_score();
     let config = invocation.config()?;
     let echo = RefCell::new(echo);
 
@@ -92,7 +112,10 @@ fn deploy_project(
     if std::env::var_os("HOME").is_none() {
         command.env("HOME", "/root");
     }
-    run(command, name, commit, None, echo)
+    if let Some(key_file) = &commit.key_file {
+        command.env("SOPS_AGE_SSH_PRIVATE_KEY_FILE", key_file);
+    }
+    run(command, name, commit, Kind::Project, echo)
 }
 
 fn deploy_stack(
@@ -128,14 +151,8 @@ fn deploy_stack(
     command.env_clear().env("MINI_KEY", credential.encode());
     command.envs(std::env::vars_os().filter(|(name, _)| is_shared(&name.to_string_lossy())));
     command.env("HOME", "/nonexistent");
-    let allowances = commit.spec.allowances.iter();
-    let tenant = Tenant {
-        name: name.to_owned(),
-        local_registries: allowances
-            .filter_map(|allowance| Some(allowance.strip_prefix("registry=")?.to_owned()))
-            .collect(),
-    };
-    let ended = run(command, name, commit, Some(tenant), echo)?;
+    let quotas = commit.spec.quotas.clone();
+    let ended = run(command, name, commit, Kind::Stack { quotas }, echo)?;
 
     revoke_key(client, name)?;
     Ok(ended)
@@ -151,22 +168,18 @@ fn is_shared(name: &str) -> bool {
 }
 
 fn run(
-    mut command: Command,
+    command: Command,
     name: &str,
     commit: &Commit<'_>,
-    tenant: Option<Tenant>,
+    kind: Kind,
     echo: &mut dyn Write,
 ) -> Result<Option<Ended>, Error> {
-    if let Some(key_file) = &commit.key_file {
-        command.env("SOPS_AGE_SSH_PRIVATE_KEY_FILE", key_file);
-    }
     let job = Job {
-        checkout: Checkout {
-            root: commit.tree.clone(),
-            directory: commit.tree.join(&commit.spec.directory),
-            commit: format!("{:.7}", commit.id),
-            tenant,
-        },
+        kind,
+        commit: format!("{:.7}", commit.id),
+        tree: commit.tree.clone(),
+        directory: commit.spec.directory.clone(),
+        key_file: commit.key_file.clone(),
         name: name.to_owned(),
         is_named: commit.spec.is_named,
         files: commit.spec.files.clone(),
@@ -175,7 +188,7 @@ fn run(
 
     let input = serde_json::to_vec(&job).map_err(io::Error::from)?;
     // The managers carry a stack's deployment out. That of a project may be amid a migration.
-    let gives_way = |silence| job.checkout.tenant.is_some() && commit.gives_way(silence);
+    let gives_way = |silence| matches!(job.kind, Kind::Stack { .. }) && commit.gives_way(silence);
     Ok(follow::run_logged(command, &input, echo, &gives_way)?)
 }
 

@@ -21,9 +21,20 @@ pub(crate) fn push(
     invocation: &Invocation,
 ) -> Result<(), Failure> {
     let image = engine.images().get(&reference.canonical())?;
+    push_as(engine, &image, reference, quiet, invocation)
+}
+
+/// Works like [`push`], for an image that need not have that name on this host.
+pub(crate) fn push_as(
+    engine: &Engine,
+    image: &Image,
+    reference: &Reference,
+    quiet: bool,
+    invocation: &Invocation,
+) -> Result<(), Failure> {
     let name = reference.in_cluster();
     let id = format!("{name}@{}", image.id);
-    if let Some(summary) = upload(engine, &image, &name, invocation)?.filter(|_| !quiet) {
+    if let Some(summary) = upload(engine, image, &name, invocation)?.filter(|_| !quiet) {
         print(&summary)?;
     }
 

@@ -35,6 +35,8 @@ pub(crate) enum InternalCommand {
     CheckTags,
     /// Deploy the commit that is described on standard input
     DeployCommit,
+    /// Load the compose files of a commit in a sandbox, for the process on standard input
+    ReadCommit,
     Cleanup(cleanup::Args),
     Debug(debug::Args),
     Finish(finish::Args),
@@ -85,7 +87,9 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
             remote::relay()?;
             Ok(0)
         }
-        InternalCommand::Forwarded(_) | InternalCommand::DeployCommit => {
+        InternalCommand::Forwarded(_)
+        | InternalCommand::DeployCommit
+        | InternalCommand::ReadCommit => {
             unreachable!("it is replaced by the command that it carries")
         }
         InternalCommand::Managers(args) => managers::list(&args, invocation),

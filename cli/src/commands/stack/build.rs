@@ -1,12 +1,12 @@
 //! Builds the images of a stack's services that have `build` and no `image`, and pushes them to the
-//! cluster.
+//! cluster. They get no names on this host, where another deployment could use or move those.
 
 use compose::{Project, Service};
 use engine::{Platform, Reference};
-use model::StackSpec;
 use model::pinning::pin;
+use model::{BuildSpec, StackSpec};
 
-use crate::commands::compose::images::{BuildOptions, build_all};
+use crate::commands::compose::build_images::{BuildOptions, Naming, build_all, request};
 use crate::commands::image::upload;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
@@ -18,31 +18,23 @@ pub(crate) fn build(
     is_plan: bool,
     invocation: &Invocation,
 ) -> Result<(), Failure> {
-    let services = project.services.iter();
-    let built: Vec<&Service> = services
-        .filter(|service| service.host.build.is_some())
-        .collect();
+    let mut services: Vec<&Service> = project.services.iter().collect();
+    services.retain(|service| service.host.build.is_some());
 
     let engine = invocation.engine_for_upload()?;
-    build_all(
-        &engine,
-        project,
-        &built,
-        &BuildOptions::default(),
-        &invocation.caller,
-    )?;
-    let is_built = |name: &str| built.iter().any(|service| service.spec.name == name);
-    for spec in stack
-        .services
-        .iter_mut()
-        .filter(|spec| is_built(&spec.name))
-    {
+    let built = build_all(&engine, project, &services, &options(), &invocation.caller)?;
+
+    for spec in &mut stack.services {
+        let Some(service) = services.iter().find(|own| own.spec.name == spec.name) else {
+            continue;
+        };
+        let image = built.of_service(&service.name).expect("it has a build");
         let name = spec.task.container.image.clone();
-        let image = engine.images().get(&name)?;
         if !is_plan {
             let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
-            upload::push(&engine, &reference, false, invocation)?;
+            upload::push_as(&engine, image, &reference, false, invocation)?;
         }
+
         let Platform {
             os, architecture, ..
         } = Platform::of_config(&image.config);
@@ -54,4 +46,35 @@ pub(crate) fn build(
         );
     }
     Ok(())
+}
+
+/// Describes what [`build`] would do for a followed stack, so that the managers can judge it first.
+pub(crate) fn describe(project: &Project, stack: &StackSpec) -> Result<Vec<BuildSpec>, Failure> {
+    let mut builds = Vec::new();
+    for service in &project.services {
+        let Some(build) = &service.host.build else {
+            continue;
+        };
+        let request = request(project, service, build, &options())?;
+        let described = remote::build::describe(&request)
+            .map_err(|error| format!("service {}: {error}", service.name))?;
+
+        let spec = stack
+            .services
+            .iter()
+            .find(|spec| spec.name == service.spec.name);
+        builds.push(BuildSpec {
+            service: service.spec.name.clone(),
+            image: spec.map(|spec| spec.task.container.image.clone()),
+            ..described
+        });
+    }
+    Ok(builds)
+}
+
+fn options() -> BuildOptions {
+    BuildOptions {
+        naming: Naming::OnlyTags,
+        ..BuildOptions::default()
+    }
 }

@@ -8,7 +8,7 @@ use client::Client;
 use compose::Request;
 use console::warn;
 use model::{ServiceSpec, StackSpec};
-use remote::{Caller, FileArgument, ProjectFiles, ProjectUse, compose_files};
+use remote::{Caller, FileArgument, ProjectFiles, ProjectUse, StackFiles, compose_files};
 use tonic::Code;
 
 use super::files::{DataFiles, Sender};
@@ -193,12 +193,22 @@ impl DeployOptions {
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<StackSpec, Failure> {
-        let compose::Loaded {
-            stack: mut spec,
-            mut sources,
-            ..
-        } = load(request)?;
-        let whole = spec.clone();
+        let loaded = load(request)?;
+        let files = StackFiles::new(loaded.stack, loaded.sources, request);
+        self.complete(&files, selection, client, is_plan, invocation)
+    }
+
+    /// Works like [`spec`](Self::spec), for files that are loaded already.
+    pub(crate) fn complete(
+        &self,
+        files: &StackFiles,
+        selection: Selection<'_>,
+        client: &Client,
+        is_plan: bool,
+        invocation: &Invocation,
+    ) -> Result<StackSpec, Failure> {
+        let mut spec = files.stack.clone();
+        let mut sources = files.sources.clone();
         selection.narrow(&mut spec, &mut sources)?;
         let running = running(client, &spec.name)?;
         if self.resolve_image.is_none() {
@@ -222,7 +232,7 @@ impl DeployOptions {
                 DataFiles::Changed
             },
         };
-        sender.send(&mut spec, &whole, &sources, request)?;
+        sender.send(&mut spec, files)?;
         Ok(spec)
     }
 

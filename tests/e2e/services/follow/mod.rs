@@ -1,5 +1,6 @@
 //! A server deploys the commits of a branch and the images of a tag, as a project and as a stack.
 
+mod strangers;
 mod tags;
 
 use tests::cluster_registry::BUSYBOX;
@@ -108,6 +109,30 @@ fn a_stack_follows_a_private_repository() {
     as_stack(PRIVATE_REPOSITORY);
 }
 
+/// The repository's top has a compose file too. Each of these commits would destroy the site.
+const NOTHING_IS_GUESSED: &str = r#"
+    create_forge; mkdir app; cp Dockerfile app/; echo app >app/index.html; echo PASSWORD=kept >app/.env
+    { cat compose.yaml; echo '    environment: ["PASSWORD=${PASSWORD}"]'; } >app/compose.yaml; push top
+    minictl follow add $SSH#main:app --name shop --interval 24h $ALLOW; add_deploy_key; minictl follow now shop
+    good=$(git rev-parse HEAD)
+    is_refused() {
+        push top; refuses "$1" minictl follow now shop; prints app page
+        prints PASSWORD=kept minictl compose -p shop exec web env; git reset -q --hard $good
+    }
+
+    git rm -q app/.env; is_refused 'have none: PASSWORD'
+    echo 'PASSWORD=${OTHER}' >app/.env; is_refused 'OTHER is not set'
+    git rm -q app/.env; sed -i 's/=${PASSWORD}//' app/compose.yaml; is_refused 'have none: PASSWORD'
+    git mv app/compose.yaml app/site.yaml; is_refused 'has no compose file'
+
+    git rm -q app/.env; sed -i 's/PASSWORD}/PASSWORD:-}/' app/compose.yaml; push top; minictl follow now shop"#;
+
+#[test]
+fn a_commit_without_its_variables_or_its_file_is_refused() {
+    as_project(NOTHING_IS_GUESSED);
+    as_stack(NOTHING_IS_GUESSED);
+}
+
 #[test]
 fn a_commit_that_a_stack_would_not_build_fails() {
     as_stack(
@@ -138,7 +163,7 @@ fn a_password_for_https_is_shown_nowhere() {
     as_project(
         r#"
         create_forge; push first
-        refuses 'USER:TOKEN' minictl follow add https://$ADDRESS:3000/me/shop.git#main
+        refuses 'password-stdin' minictl follow add https://$ADDRESS:3000/me/shop.git#main
         refuses 'no branch' minictl follow add $HTTPS#other; [ -z "$(status)" ]
         minictl follow add $HTTPS#main >../said 2>&1; prints first page
 
@@ -219,10 +244,9 @@ fn the_commit_of_a_stack_has_only_the_rights_of_a_deploy_key() {
         echo '    privileged: true' >>compose.yaml; is_refused privileged
         echo '    volumes: [/etc:/host]' >>compose.yaml; is_refused bind=/etc
         echo "    env_file: $private" >>compose.yaml; is_refused 'its repository'
-        ln -s $private .env; is_refused 'its repository'
-        sed -i 's|build: \.|build: /etc|' compose.yaml; is_refused 'its repository'
+        sed -i 's|build: \.|build: /etc|' compose.yaml; is_refused 'of the repository'
         sed -i 's|build: \.|build: {context: ., network: host}|' compose.yaml; echo 'RUN true' >>Dockerfile
-        is_refused network
+        is_refused 'allow network=host'
         sed -i s/:5000/:5001/ Dockerfile; is_refused 'allow registry=127.0.0.1:5001'
         touch .gitmodules; is_refused submodules
 

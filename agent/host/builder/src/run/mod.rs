@@ -23,6 +23,7 @@ use crate::files::Tree;
 use crate::progress::Running;
 use crate::request::Request;
 use crate::session::Session;
+use crate::tenant::Tenant;
 use mounts::Mounts;
 
 /// The hostname of a step. It is the same in every build, because commands write it into files.
@@ -83,6 +84,12 @@ pub(crate) fn run(
     let mut options = session.layer_options();
     options.exclude = session.read_layers(&below.layers, |tree| mount_points(tree, &mounts))?;
 
+    let limits = session.request.tenant.as_deref().map(Tenant::limits);
+    // The mutex guards no data, so it doesn't matter whether it is poisoned.
+    let takes_turns = limits.is_some_and(|limits| limits.one_at_a_time);
+    let _turn = takes_turns.then(|| session.turn.lock());
+    step.check()?;
+
     let spec = container(session.request, run, &mounts);
     let secret_env = [&run.proxy_env[..], &mounts.env].concat();
     let id = workspace.create_container(spec, &secret_env, &below.layers)?;
@@ -105,7 +112,12 @@ pub(crate) fn run(
     let exit = engine.containers().wait(&id)?;
     match exit.exit_code {
         0 => {}
-        _ if exit.oom_killed => return Err(Error::OutOfMemory),
+        _ if exit.oom_killed => {
+            return Err(match limits.and_then(|limits| limits.resources.memory) {
+                Some(limit) => Error::MemoryLimit(limit),
+                None => Error::OutOfMemory,
+            });
+        }
         code if session
             .store
             .free_space()
@@ -132,8 +144,12 @@ fn container(request: &Request, run: &Run, mounts: &Mounts) -> RunSpec {
         Network::Host => Some(NetworkAttach::Host),
     };
     let has_own_name = !matches!(network, Some(NetworkAttach::Container(_)));
+    let limits = request.tenant.as_deref().map(Tenant::limits);
     RunSpec {
         container: ContainerConfig {
+            resources: limits
+                .map(|limits| limits.resources.clone())
+                .unwrap_or_default(),
             command: run.arguments.clone(),
             env: run.env.clone(),
             user: Some(run.user.clone()).filter(|user| !user.is_empty()),

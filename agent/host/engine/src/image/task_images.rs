@@ -54,6 +54,9 @@ struct PullRecord {
     /// The canonical names that it has as the newest build of a service, by `PROJECT/SERVICE`.
     #[serde(default)]
     newest_builds: BTreeMap<String, BTreeSet<String>>,
+    /// Whether it was built for a service, but was not given the name of that service's image.
+    #[serde(default)]
+    is_unnamed_build: bool,
     /// The canonical names under which applications have pulled it, each with the services that
     /// are to be updated to it, as `APPLICATION/SERVICE`.
     #[serde(default)]
@@ -126,6 +129,12 @@ impl Images<'_> {
         Ok(record.is_some_and(|record| !record.newest_builds.is_empty()))
     }
 
+    /// Returns whether the image with this ID was built for a service without getting a name.
+    pub fn is_unnamed_build(&self, id: &Digest) -> Result<bool> {
+        let record = json::read::<PullRecord>(&self.pull_record(id))?;
+        Ok(record.is_some_and(|record| record.is_unnamed_build))
+    }
+
     /// Returns whether an image has got its name by a pull that this service has not asked for.
     pub fn is_pulled_for_others(
         &self,
@@ -144,12 +153,17 @@ impl Images<'_> {
         )
     }
 
-    /// Notes that an image with these names was built for a service of a project or a stack. The
-    /// service's earlier builds may be removed from now on, also if each has a tag of its own.
-    pub fn note_built(&self, project: &str, service: &str, names: &[String]) -> Result<()> {
-        let Some(first) = names.first() else {
-            return Ok(());
-        };
+    /// Notes that an image was built for a service of a project or a stack, and has got these
+    /// `names`. `wanted` is the name in the service's files. The service's earlier builds may be
+    /// removed from now on, also if each has a tag of its own.
+    pub fn note_built(
+        &self,
+        project: &str,
+        service: &str,
+        id: &Digest,
+        wanted: &str,
+        names: &[String],
+    ) -> Result<()> {
         let owner = format!("{project}/{service}");
         let all = self.base.layout.task_images();
         private_directory(&all).map_err(Error::io("make", &all))?;
@@ -165,13 +179,14 @@ impl Images<'_> {
             }
         }
 
-        let path = self.pull_record(&self.get(first)?.id);
+        let path = self.pull_record(id);
         let mut record: PullRecord = json::read(&path)?.unwrap_or_default();
         let canonical = names.iter().map(|name| Ok(parse(name)?.canonical()));
         record
             .newest_builds
             .insert(owner, canonical.collect::<Result<_>>()?);
         record.requested.extend(names.iter().cloned());
+        record.is_unnamed_build |= names.iter().all(|name| name != wanted);
         json::write(&path, &record, Durable::Yes)
     }
 
@@ -270,6 +285,10 @@ impl Images<'_> {
         let Some(record) = json::read(&path)?.filter(has_all_names) else {
             return Ok(None);
         };
+        // No name protects the image that a deployment has just built, and is about to use.
+        if record.is_unnamed_build && !record.newest_builds.is_empty() {
+            return Ok(None);
+        }
 
         let mut names = Vec::new();
         for name in record.requested {

@@ -22,6 +22,10 @@ pub struct RunSpec {
     /// The part that doesn't depend on the host.
     #[serde(flatten)]
     pub container: ContainerConfig,
+    /// The ID of the image, if the caller has chosen one already. The container gets this one,
+    /// whatever the name of its image means by now.
+    #[serde(skip)]
+    pub image_id: Option<String>,
     /// When to pull the image.
     pub pull: PullPolicy,
     /// `os/arch[/variant]`; `None` is the host's.

@@ -22,6 +22,7 @@ use crate::arguments::compose::ComposeCommand;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 pub(super) use deployed::Stack;
+pub(crate) use up::up_from_commit;
 
 /// Runs a verb on a stack, or says what to use instead.
 pub(super) fn perform(

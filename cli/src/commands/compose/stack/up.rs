@@ -4,6 +4,7 @@ use compose::{Project, Request, Service};
 use console::print_stderr;
 use jiff::Timestamp;
 use model::{ServiceSpec, StackSpec};
+use remote::StackFiles;
 
 use super::deployed::Stack;
 use crate::arguments::compose::lifecycle::{CreateOptions, UpArgs};
@@ -168,6 +169,47 @@ pub(super) fn up(
         let is_in = |names: &[String]| names.iter().any(|name| name == service);
         (shown.is_empty() || is_in(&shown)) && !is_in(&no_attach)
     })
+}
+
+/// Does what `up --detach --wait --build` does, for the commit of a followed branch. A sandbox has
+/// loaded its files.
+pub(crate) fn up_from_commit(files: &StackFiles, invocation: &Invocation) -> Outcome {
+    let name = files.stack.name.clone();
+    let client = invocation.client()?;
+    let view = client.find_stack(&name)?;
+    let stack = Stack::new(client, name, view);
+
+    let mut services = files.sources.services.iter();
+    if let Some(service) = services.find(|service| service.host.is_built_elsewhere) {
+        return Err(Failure::new(format!(
+            "service {} has `build` and `image`, so the stack would pull it, and a commit would change nothing; take `image` out",
+            service.name
+        )));
+    }
+    check_files(&stack, &files.sources, false, files.stack.prune)?;
+
+    let options = DeployOptions {
+        prune: files.stack.prune,
+        resolve_image: None,
+        registry: RegistryArgs {
+            with_registry_auth: false,
+        },
+        allow_dip: false,
+    };
+    let spec = options.complete(
+        files,
+        Selection::default(),
+        &stack.client,
+        false,
+        invocation,
+    )?;
+
+    let waiting = WaitArgs {
+        detach: false,
+        wait_timeout: None,
+        quiet: false,
+    };
+    deploy_and_wait(&stack.client, spec, waiting, invocation)
 }
 
 /// Refuses `--build` and `--remove-orphans` where they would do something else than for a project.

@@ -16,8 +16,8 @@ use project::{Event, Runner, Selection, UpOptions, is_active};
 use remote::Caller;
 use sys::signals::Signals;
 
+use super::build_images::{BuildOptions, build_all};
 use super::follow::{Followers, Output};
-use super::images::{BuildOptions, build_all};
 use super::source::{report, report_all};
 use crate::arguments::compose::lifecycle::WatchArgs;
 use crate::arguments::compose::project::ImageArgs;

@@ -108,6 +108,7 @@ fn spec(mut options: Options, caller: &Caller) -> Result<RunSpec, Failure> {
     }
     set_log(&mut container, options.log_driver, &options.log_options)?;
     Ok(RunSpec {
+        image_id: None,
         lease_file: None,
         write_access: Default::default(),
         container,

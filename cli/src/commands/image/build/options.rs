@@ -45,6 +45,7 @@ impl BuildArgs {
             cache_to: caches("--cache-to", &self.cache_to, Path::new(""))?,
             client: None,
             policy: None,
+            earlier_builds: BTreeMap::new(),
             tenant: None,
             pull: self.pull,
             no_cache: self.no_cache,

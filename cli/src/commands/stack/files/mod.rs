@@ -14,14 +14,14 @@ use std::path::{Path, PathBuf};
 
 use api::v1::{CompareFilesRequest, UploadRequest};
 use client::Client;
-use compose::{Project, Request};
+use compose::Project;
 use console::{print_stderr, warn};
 use model::image::CLUSTER_PREFIX;
 use model::{
     FilesContent, MountKind, MountSpec, ProjectFiles, ServiceSpec, StackSpec, VolumePolicy,
 };
 use remote::tree::{self, CompareBy, Content, Listing};
-use remote::{archive, binds};
+use remote::{StackFiles, archive, binds};
 use spec::merge::{Entry, Files};
 use sys::error::at;
 use sys::lock::{self, Lock};
@@ -66,45 +66,27 @@ pub(crate) enum DataFiles<'a> {
 
 impl Sender<'_> {
     /// Sends what the services of a stack mount from their project, and replaces these mounts.
-    /// `request` has loaded its `sources` and the `original` stack, which may have more services.
+    /// Its `files` may have more services.
     pub(crate) fn send(
         &self,
         stack: &mut StackSpec,
-        original: &StackSpec,
-        sources: &Project,
-        request: &Request,
+        files: &StackFiles,
     ) -> Result<Listings, Failure> {
-        self.check_paths_of_nodes(stack, sources)?;
+        self.check_paths_of_nodes(stack, &files.sources)?;
         let mut listings = Listings::new();
-        let mut relative = binds::of_stack(original, sources);
+        let relative = files.relative_mounts();
         if relative.is_empty() {
             return Ok(listings);
         }
-        // What is data must not depend on the profiles that are active.
-        let of_all_profiles = binds::of_all_profiles(request);
-        relative.extend(&of_all_profiles);
         if self.invocation.caller.link().is_none() {
             binds::check_links(&relative)?;
         }
-        let reusable = self.reusable()?;
 
-        let mut sent: BTreeMap<Tree, Option<FilesContent>> = BTreeMap::new();
-        for service in &mut stack.services {
-            for mount in &mut service.task.container.mounts {
-                if mount.kind() != MountKind::Bind || !binds::is_relative(sources, &mount.source) {
-                    continue;
-                }
-                let tree = Tree::of(mount, &relative, &sources.directory)?;
-                if !sent.contains_key(&tree) {
-                    let content = self
-                        .send_tree(&tree, &original.name, &reusable, &mut listings)
-                        .map_err(|failure| format!("send {}: {failure}", tree.path))?;
-                    sent.insert(tree.clone(), content);
-                }
-                protect_as_volume(mount, &tree, &original.name, &mut service.volumes)?;
-                *mount = tree.mount(mount, &original.name, sent[&tree].clone());
-            }
-        }
+        let reusable = self.reusable()?;
+        replace_mounts(stack, files, |tree| {
+            self.send_tree(tree, &files.stack.name, &reusable, &mut listings)
+                .map_err(|failure| format!("send {}: {failure}", tree.path).into())
+        })?;
         Ok(listings)
     }
 
@@ -166,9 +148,13 @@ impl Sender<'_> {
         let listing = self.invocation.caller.list(&tree.source, true)?;
         let Some(top) = listing.get(Path::new("")) else {
             if !tree.is_data {
-                return Err(Failure::new(
-                    "the source of this read-only mount doesn't exist; create it",
-                ));
+                let advice = if self.invocation.caller.is_unattended() {
+                    "commit it; a link must stay in the repository"
+                } else {
+                    "create it"
+                };
+                let missing = Failure::new("the source of this read-only mount doesn't exist");
+                return Err(missing.with_advice(advice));
             }
             // Data that this checkout doesn't have stays as it is.
             let volume = tree.volume(stack);
@@ -263,7 +249,8 @@ impl Sender<'_> {
             archive::write_image(root, listing, file_name)
         };
         let (image, id) = match self.fetch(tree, listing, stack)? {
-            Some((copy, _lock)) if tree.is_data => {
+            // A copy saves the next transfer over ssh, but a commit is on this host anyway.
+            Some((copy, _lock)) if tree.is_data || self.invocation.caller.is_unattended() => {
                 let packed = pack(&copy);
                 sys::files::remove_tree(&copy).map_err(at(&copy))?;
                 packed?
@@ -346,6 +333,42 @@ impl Sender<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns a stack with the mounts that it will have when its files are sent, but without reading
+/// any of them.
+#[cfg(target_os = "linux")]
+pub(crate) fn without_contents(files: &StackFiles) -> Result<StackSpec, Failure> {
+    let mut stack = files.stack.clone();
+    replace_mounts(&mut stack, files, |_| Ok(None))?;
+    Ok(stack)
+}
+
+/// Replaces the relative bind mounts of a stack. `content_of` is called once for each tree.
+fn replace_mounts(
+    stack: &mut StackSpec,
+    files: &StackFiles,
+    mut content_of: impl FnMut(&Tree) -> Result<Option<FilesContent>, Failure>,
+) -> Result<(), Failure> {
+    let name = &files.stack.name;
+    let sources = &files.sources;
+    let relative = files.relative_mounts();
+
+    let mut contents: BTreeMap<Tree, Option<FilesContent>> = BTreeMap::new();
+    for service in &mut stack.services {
+        for mount in &mut service.task.container.mounts {
+            if mount.kind() != MountKind::Bind || !binds::is_relative(sources, &mount.source) {
+                continue;
+            }
+            let tree = Tree::of(mount, &relative, &sources.directory)?;
+            if !contents.contains_key(&tree) {
+                contents.insert(tree.clone(), content_of(&tree)?);
+            }
+            protect_as_volume(mount, &tree, name, &mut service.volumes)?;
+            *mount = tree.mount(mount, name, contents[&tree].clone());
+        }
+    }
+    Ok(())
 }
 
 /// Makes the `x-backup` and `x-replicate` of a bind mount apply to the volume that its directory

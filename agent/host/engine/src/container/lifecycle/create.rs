@@ -40,7 +40,10 @@ use crate::volume::{self, Volumes, copy_up, mounted};
 
 pub(crate) fn create(base: &Base, spec: &RunSpec) -> Result<Record> {
     check(base, spec)?;
-    let image = Images::new(base).for_request(spec)?;
+    let image = match &spec.image_id {
+        Some(id) => Images::new(base).get_for(id, spec.platform.as_deref())?,
+        None => Images::new(base).for_request(spec)?,
+    };
     let health = health_check(base, spec, &image)?;
     create_from(base, spec, &image, health)
 }

@@ -1,0 +1,59 @@
+//! `minictl internal read-commit`: loads the compose files of a stack's commit, in a sandbox that
+//! has nothing but that commit. Whatever path the files name, this is the process that opens it.
+
+use std::io;
+use std::os::fd::AsFd;
+use std::path::Path;
+
+use remote::StackFiles;
+use remote::reader::Parent;
+
+use super::{find_files, followed_directory};
+use crate::commands::compose::REMOVE_ORPHANS;
+use crate::commands::follow::check::Job;
+use crate::failure::{Failure, Outcome};
+
+/// Its standard input is the connection to its parent.
+pub(crate) fn read() -> Outcome {
+    let connection = io::stdin().as_fd().try_clone_to_owned()?;
+    let (parent, job): (_, Job) = Parent::connect(connection.into())?;
+
+    let tree = follow::sandbox::enter_checkout(&job.tree)?;
+    std::env::set_current_dir(followed_directory(&job, &tree)?)?;
+    if tree.join(".gitmodules").is_file() {
+        return Err(Failure::new(
+            "a followed stack can't have submodules; remove them, or deploy with a key from CI",
+        ));
+    }
+
+    let request = find_files(&job, &parent.caller())?;
+    let loaded = compose::load(&request).map_err(|error| explain(&error, &tree))?;
+    for warning in &loaded.warnings {
+        console::warn(&with_relative_paths(warning, &tree));
+    }
+
+    let mut files = StackFiles::new(loaded.stack, loaded.sources, &request);
+    files.stack.prune = request.is_on(REMOVE_ORPHANS);
+
+    parent.hand_over(files)?;
+    Ok(0)
+}
+
+/// A file that is missing here may well exist on the host, or in its author's clone.
+fn explain(error: &compose::Error, tree: &Path) -> Failure {
+    let cause = sys::error::root(error).downcast_ref::<io::Error>();
+    let message = if cause.is_some_and(|cause| cause.kind() == io::ErrorKind::NotFound) {
+        format!(
+            "{error}\nA followed stack has only the files that are committed to its repository, and no link leads out of it."
+        )
+    } else {
+        sys::error::chain(error)
+    };
+    Failure::new(with_relative_paths(&message, tree))
+}
+
+/// The authors know their files by their paths in the repository.
+fn with_relative_paths(message: &impl ToString, tree: &Path) -> String {
+    let top = format!("{}/", tree.display());
+    message.to_string().replace(&top, "")
+}
