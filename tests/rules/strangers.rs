@@ -1,33 +1,100 @@
 //! Rules for code that deals with other parties: each of these things is done in one place.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
 use tests::images::repository;
 
 use crate::rules::{packages, sources};
 
-/// Asserts that only these files or directories of the product contain one of the texts.
-fn only_in(texts: &[&str], allowed: &[&str], instead: &str) {
-    for path in packages().iter().flat_map(sources) {
+/// The code that reads commits, or the files of another machine, of a store or of a container.
+const SERVES_OTHERS: [&str; 8] = [
+    "agent/host/backup",
+    "agent/host/mirror",
+    "cli/compose",
+    "cli/follow",
+    "cli/remote",
+    "cli/src/commands/follow",
+    "cli/src/commands/stack",
+    "cli/src/linux/deploy_commit",
+];
+
+/// The calls that open a file by its path, and follow every link on the way.
+const OPENS_BY_PATH: [&str; 8] = [
+    "fs::read(",
+    "fs::read_to_string(",
+    "fs::write(",
+    "fs::copy(",
+    "File::open(",
+    "File::create",
+    "File::options(",
+    "OpenOptions::new(",
+];
+
+/// The files in [`SERVES_OTHERS`] that may open by path, each with the number of its calls.
+const EXCEPTIONS: [(&str, usize); 12] = [
+    // The top directory, below which everything else is opened.
+    ("agent/host/backup/src/directory.rs", 1),
+    ("agent/host/mirror/src/compare.rs", 1),
+    ("agent/host/mirror/src/writer.rs", 1),
+    // Files that the user has named on this machine. For a stack's commit, that is its sandbox.
+    ("cli/compose/src/file_system.rs", 1),
+    ("cli/remote/src/caller.rs", 3),
+    ("cli/remote/src/inputs.rs", 1),
+    // Entries of a private copy, whose listing is checked to lead through no link.
+    ("cli/remote/src/link.rs", 1),
+    ("cli/remote/src/tree.rs", 2),
+    ("cli/remote/src/unpack.rs", 2),
+    ("cli/src/commands/stack/files/passwords.rs", 1),
+    // Paths that no other party chooses: the output of a build, and tables of the kernel.
+    ("cli/remote/src/build.rs", 1),
+    ("cli/remote/src/local_port.rs", 2),
+];
+
+/// Returns each line of the product that contains one of the texts, with the path of its file in
+/// the repository. Tests and comments are left out.
+fn lines_with(texts: &[&str]) -> Vec<(PathBuf, String)> {
+    // Some packages are in the directory of another.
+    let paths: BTreeSet<PathBuf> = packages().iter().flat_map(sources).collect();
+
+    let mut found = Vec::new();
+    for path in paths {
         let name = path
             .strip_prefix(repository())
             .expect("it is in the repository");
-        let is_test = name
+        if name
             .iter()
-            .any(|part| part == "tests" || part == "tests.rs");
-        if is_test || allowed.iter().any(|place| name.starts_with(place)) {
+            .any(|part| part == "tests" || part == "tests.rs")
+        {
             continue;
         }
+
         let source = std::fs::read_to_string(&path).expect("a source file");
         let product = source
             .split("#[cfg(test)]\nmod tests")
             .next()
             .unwrap_or_default();
-        for line in product
-            .lines()
-            .filter(|line| !line.trim().starts_with("//"))
-        {
-            let found = texts.iter().find(|text| line.contains(**text));
-            assert!(found.is_none(), "{}: {instead}: {line}", name.display());
+        for line in product.lines() {
+            if !line.trim().starts_with("//") && texts.iter().any(|text| line.contains(text)) {
+                found.push((name.to_owned(), line.to_owned()));
+            }
         }
+    }
+    found
+}
+
+fn is_in(file: &Path, places: &[&str]) -> bool {
+    places.iter().any(|place| file.starts_with(place))
+}
+
+/// Asserts that only these files or directories of the product contain one of the texts.
+fn only_in(texts: &[&str], allowed: &[&str], instead: &str) {
+    for (file, line) in lines_with(texts) {
+        assert!(
+            is_in(&file, allowed),
+            "{}: {instead}: {line}",
+            file.display()
+        );
     }
 }
 
@@ -38,22 +105,23 @@ fn paths_of_others_are_opened_by_one_type() {
     only_in(&["openat2(", "RESOLVE_"], &allowed, "use sys::root::Root");
     let unpackers = [".unpack_in(", "archive.unpack(", "entry.unpack("];
     only_in(&unpackers, &[], "use images::layer::Extractor");
-    let by_path = [
-        "fs::read(",
-        "fs::write(",
-        "fs::read_to_string(",
-        "File::create(",
-    ];
-    for path in [
-        "agent/host/backup/src/directory.rs",
-        "cli/remote/src/answer.rs",
-        "cli/remote/src/build_inputs.rs",
-    ] {
-        let source = std::fs::read_to_string(repository().join(path)).expect("a source file");
-        let product = source.split("#[cfg(test)]").next().unwrap_or_default();
-        let found = by_path.iter().find(|call| product.contains(**call));
-        assert_eq!(found, None, "{path}: use sys::root::Root");
+}
+
+#[test]
+fn crates_that_serve_others_open_no_file_by_its_path() {
+    for place in SERVES_OTHERS {
+        assert!(repository().join(place).is_dir(), "{place} has moved");
     }
+
+    let mut calls = BTreeMap::new();
+    for (file, _) in lines_with(&OPENS_BY_PATH) {
+        if is_in(&file, &SERVES_OTHERS) {
+            *calls.entry(file).or_insert(0) += 1;
+        }
+    }
+
+    let exceptions = BTreeMap::from(EXCEPTIONS.map(|(file, count)| (PathBuf::from(file), count)));
+    assert_eq!(calls, exceptions, "use sys::root::Root");
 }
 
 #[test]

@@ -169,6 +169,25 @@ fn search_as_each_party(cluster: &Cluster) {
     assert_marks(ci(&search(&mount)), of_shop);
     assert_marks(search_node(cluster, "node2"), of_shop);
 
+    // The Git server serves the commits, so it can do what a pusher does.
+    let push = format!(
+        "minictl key rm ci; grep bank marks >bank-marks; top=$PWD; git init -q -b main site; cd site
+        try() {{
+            git add --all; git -c user.name=me -c user.email=me@example.org commit -qm next
+            minictl follow add $PWD#main --name shop --interval 24h --allow registry=127.0.0.1:5000 \
+                --allow host=shop.test --allow backup=$top/store/volumes &&
+                minictl service exec shop_db {read_all}
+            minictl follow logs shop
+        }}
+        printf 'NAME=shop\\nNODE=node2\\nIMAGE=%s\\nHOME=%s\\n' $IMAGE ${{top#/}} >.env; ln -s .. link
+        for source in 'file: link/root-key' 'file: ~/bank-marks' \"file: $top/cluster.env\" \
+            'external: true, name: bank_token-v1' 'external: true, name: shop_keys-v1'; do
+            sed \"s/.token]/[token, more]/; s,.PWD,$top,\" ../stack.yml >compose.yaml
+            echo \"  more: {{$source}}\" >>compose.yaml; try
+        done"
+    );
+    assert_marks(root(&search(&push)), of_shop);
+
     let store = |owner: &str| {
         root(&search(&format!(
             "find store -type f -exec cat {{}} +; name={owner}
