@@ -4,9 +4,10 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use tests::Host;
+use tests::cluster_registry::BUSYBOX;
 use tests::databases::{programs, version};
 use tests::image::Image;
+use tests::{Cluster, Host, Output};
 
 use crate::measure::{Count, percentile};
 use crate::row::Bound::AtMost;
@@ -137,37 +138,58 @@ fn longest_gap(host: &Host, variables: &str) -> f64 {
 fn follow_rows() -> Vec<Row> {
     let mut host = host();
     let image = host.registry().push("busybox", "latest", &Image::busybox());
-    let settings = host.write_file("gitconfig", "[user]\nname = me\nemail = me@example.org\n");
-    host.set_env("GIT_CONFIG_GLOBAL", settings.display().to_string());
+    write_site(&host, &image);
+    let project = followed_commit("a commit of a followed branch", "", |script| {
+        host.script(script)
+    });
+    host.script("minictl down -p site; minictl down -p clone")
+        .ok();
+    drop(host);
+
+    let mut cluster = Cluster::up_on(Host::start().expect("root"), 1, 0, &[]);
+    cluster.registry(&["node1"]);
+    write_site(cluster.host(), BUSYBOX);
+    let directory = cluster.host().directory().display();
+    let options = "--allow registry=127.0.0.1:5000";
+    let stack = followed_commit("a commit of a followed stack", options, |script| {
+        cluster.sh("node1", &format!("cd {directory}; {script}"))
+    });
+
+    vec![project, stack]
+}
+
+fn write_site(host: &Host, image: &str) {
     host.write_file("site/Dockerfile", format!("FROM {image}\nCOPY page /\n"));
     host.write_file(
         "site/compose.yaml",
         "services: {web: {build: ., init: true, command: sleep 9999}}",
     );
-    let commit = "cd site; date +%N >page; git add .; git commit -qm page";
-    host.script(&format!("git init -qb main site; ({commit}); git clone -q site clone; minictl follow add $PWD/site#main")).ok();
+}
+
+/// Follows the site with these `options`. `run` runs a script in the directory above it.
+fn followed_commit(what: &str, options: &str, run: impl Fn(&str) -> Output) -> Row {
+    let seconds = |script| run(script).ok().took.as_secs_f64();
+    let commit = "cd site; date +%N >page; git add .; git -c user.name=me -c user.email=me@example.org commit -qm page";
+    run(&format!("git init -qb main site; ({commit}); git clone -q site clone; minictl follow add $PWD/site#main {options}")).ok();
 
     let mut ours = Vec::new();
     let mut by_hand = Vec::new();
     for _ in 0..DEPLOYMENTS.get() {
-        host.script(commit).ok();
-        ours.push(seconds(&host, "minictl follow now site"));
+        run(commit).ok();
+        ours.push(seconds("minictl follow now site"));
         // Another commit, so that the build cache helps neither side.
-        host.script(commit).ok();
+        run(commit).ok();
         by_hand.push(seconds(
-            &host,
             "cd clone; git fetch -q; git checkout -q origin/main; minictl up -d --wait --build",
         ));
     }
-    host.script("minictl down -p site; minictl down -p clone")
-        .ok();
 
-    vec![row(
-        "a commit of a followed branch, from the check until it runs",
+    row(
+        &format!("{what}, from the check until it runs"),
         DEPLOYMENTS,
         percentile(&mut ours, 0.5),
         Some(("git fetch and up", percentile(&mut by_hand, 0.5))),
         "s",
         Bar::limit(AtMost(1.2)),
-    )]
+    )
 }
