@@ -81,6 +81,7 @@ pub fn pull(
     let resolver = Resolver {
         store,
         client: &client,
+        known: &store.documents_of_repository(reference)?,
         lease: &lease,
         notify: &|attempt, wait, why| {
             let why = why.to_owned();

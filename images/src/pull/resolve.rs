@@ -2,6 +2,7 @@
 //! store lacks.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::io::Read;
 
 use crate::digest::Digest;
@@ -32,6 +33,9 @@ pub(super) struct Resolved {
 pub(super) struct Resolver<'a> {
     pub(super) store: &'a Store,
     pub(super) client: &'a Client,
+    /// The digests of the stored documents that have come from this repository. Only these are
+    /// used, or the name of any registry would give an image to whoever knows its digest.
+    pub(super) known: &'a BTreeSet<String>,
     /// Protects the documents from garbage collection.
     pub(super) lease: &'a Lease,
     pub(super) notify: Notify<'a>,
@@ -212,8 +216,11 @@ impl Resolver<'_> {
         Ok(Ok((digest.clone(), manifest, platform, chain)))
     }
 
-    /// Reads a small blob from the store, and adds it to the lease.
+    /// Reads a [known](Self::known) document from the store, and adds it to the lease.
     fn read_stored(&self, digest: &Digest) -> Result<Option<Vec<u8>>> {
+        if !self.known.contains(&digest.to_string()) {
+            return Ok(None);
+        }
         self.lease.add([digest])?;
         let Some(file) = self.store.blob(digest)? else {
             return Ok(None);

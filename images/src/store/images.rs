@@ -97,6 +97,28 @@ impl Store {
         record.map(|record| self.image(&record)).transpose()
     }
 
+    /// Returns the digests of the indexes, manifests and configurations of the images that have a
+    /// name in the repository of `reference`.
+    pub(crate) fn documents_of_repository(
+        &self,
+        reference: &Reference,
+    ) -> StoreResult<BTreeSet<String>> {
+        let mut digests = BTreeSet::new();
+        for (_, record) in self.ref_records()? {
+            let name = record.reference.as_deref();
+            if !name.is_some_and(|name| same_repository(name, reference)) {
+                continue;
+            }
+
+            // A pull repairs a damaged manifest, so that must not stop it.
+            let manifest = parse_digest("a reference's record", &record.manifest)
+                .and_then(|digest| self.manifest(&digest));
+            digests.extend(manifest.map(|manifest| manifest.config.digest));
+            digests.extend([record.target, record.manifest]);
+        }
+        Ok(digests)
+    }
+
     /// Finds an image by its ID or a prefix of it, with or without `sha256:`. The whole digest that
     /// its name refers to counts too: buildx reports that as the ID of an image that it has pushed.
     ///

@@ -37,8 +37,7 @@ fn nothing_is_downloaded_twice() {
         6,
         "a digest that is here needs no question"
     );
-    // Another name of the same repository, whose index leads to what is here: only the index is
-    // new.
+    // Another repository, whose index leads to what is here: it only has to send its documents.
     let options = PullOptions {
         platform: "linux/riscv64".parse().unwrap(),
         ..test.options.clone()
@@ -46,7 +45,19 @@ fn nothing_is_downloaded_twice() {
     let registry = faulty_registry(&sample, |_| None);
     let name: Reference = format!("{}/app:1", registry.address).parse().unwrap();
     pull(&test.store, &name, &options, &RecordedEvents::default()).unwrap();
-    assert_eq!(registry.requests().len(), 1, "{:#?}", registry.requests());
+    assert_eq!(registry.requests().len(), 3, "{:#?}", registry.requests());
+}
+
+#[test]
+fn a_digest_gives_no_image_of_another_repository() {
+    let private = SampleImage::new(&[b"private"]);
+    let test = TestStore::new();
+    test.pull(&faulty_registry(&private, |_| None)).unwrap();
+
+    let other = faulty_registry(&SampleImage::new(&[b"other"]), |_| None);
+    test.pull(&other).unwrap();
+    let name = format!("{}/app@{}", other.address, private.digest());
+    assert!(test.pull_name(&name).is_err());
 }
 
 #[test]
