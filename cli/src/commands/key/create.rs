@@ -57,6 +57,12 @@ pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
         quotas: args.quota.into_iter().collect(),
         ..DeployKey::default()
     };
+    if key.is_of_follower() {
+        return Err(Failure::new(format!(
+            "names such as {} are for the keys of followed branches; choose another name",
+            key.name
+        )));
+    }
     let (credential, missing) = issue(&invocation.client()?, key, args.expires.0)?;
 
     if !missing.is_empty() && !args.read_only {

@@ -220,6 +220,8 @@ pub(super) fn registry_on_node(image: &str) -> Option<&str> {
     };
 
     let is_local = match host.parse().map(|address: IpAddr| address.to_canonical()) {
+        // A connection to 0.0.0.0 or :: goes to loopback.
+        Ok(address) if address.is_unspecified() => true,
         Ok(IpAddr::V4(address)) => address.is_loopback() || address.is_link_local(),
         Ok(IpAddr::V6(address)) => address.is_loopback() || address.is_unicast_link_local(),
         // URLs have more ways to write an address, and all of these end in a number.

@@ -157,6 +157,8 @@ name=shop_eu_db -> volume=shop_eu_db.1.data-49f653fe
     image=localhost/a -> registry=localhost
     image=[::1]:80/a -> registry=[::1]:80
     image=169.254.169.254/a -> registry=169.254.169.254
+    image=0.0.0.0:80/a -> registry=0.0.0.0:80
+    image=[::]:80/a -> registry=[::]:80
     image=127.1:80/a -> registry=127.1:80
     image=192.0.2.1:5000/a ->
     image=1password/a ->
