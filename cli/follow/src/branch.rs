@@ -120,12 +120,14 @@ impl Check<'_> {
         let step = match self.check_out(&commit, &checkout) {
             Ok(()) => Step::Start(attempt),
             // Otherwise it would be fetched again at each check.
-            Err(error @ Error::TooLarge(_)) => Step::GiveUp(DeployAttempt {
-                ended_at: Some(now()),
-                error: Some(error.to_string()),
-                log: format!("{error}\n"),
-                ..attempt
-            }),
+            Err(error @ (Error::TooLarge(_) | Error::InvalidCommit(_))) => {
+                Step::GiveUp(DeployAttempt {
+                    ended_at: Some(now()),
+                    error: Some(error.to_string()),
+                    log: format!("{error}\n"),
+                    ..attempt
+                })
+            }
             Err(error) => return Err(error),
         };
         Ok((step, checkout.tree))

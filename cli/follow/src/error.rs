@@ -50,6 +50,9 @@ pub enum Error {
         decimal(Space::MOST.bytes)
     )]
     TooLarge(Space),
+    /// Git has the commit, but refuses to write its files, with this complaint.
+    #[error("git can't check this commit out: {0}")]
+    InvalidCommit(String),
     /// The ssh server has shown another key than before.
     #[error(
         "the host key of the Git server has changed, so another machine may be posing as it; if you know why it has changed, run `minictl follow add` again with --new-host-key"

@@ -213,7 +213,12 @@ impl Remote {
             fetched => fetched?,
         };
 
-        git(&["checkout", "--quiet", "--force", "--detach", commit])?;
+        match git(&["checkout", "--quiet", "--force", "--detach", commit]) {
+            Err(Error::Program(_, complaint)) if is_about_commit(&complaint) => {
+                return Err(Error::InvalidCommit(complaint));
+            }
+            checked_out => checked_out?,
+        };
         git(&["clean", "--quiet", "-ffdx"])?;
         Ok(())
     }
@@ -356,6 +361,15 @@ impl Checkout {
         }
         Ok(())
     }
+}
+
+/// Whether a checkout has failed for what the commit contains. Other failures, such as a full disk,
+/// may pass.
+fn is_about_commit(complaint: &str) -> bool {
+    let complaint = complaint.to_lowercase();
+    ["invalid path", "name too long", "out of memory"]
+        .iter()
+        .any(|words| complaint.contains(words))
 }
 
 fn first_variable(names: &[&str]) -> Option<OsString> {

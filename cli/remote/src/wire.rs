@@ -98,6 +98,7 @@ pub(crate) fn error_number(error: &io::Error) -> i32 {
         Some(libc::ELOOP) => 40,
         // Only these are the same on macOS.
         Some(number @ (1..=10 | 12..=34)) => number,
+        None if error.kind() == io::ErrorKind::FileTooLarge => libc::EFBIG,
         _ => libc::EIO,
     }
 }

@@ -50,6 +50,14 @@ pub(crate) fn resolve(
     }
 
     if let Some(tenant) = &request.tenant {
+        // Only the managers that it was pushed to have it, and any of them may lead.
+        let reference = name.reference.parse::<Reference>();
+        if reference.is_ok_and(|reference| reference.is_in_cluster()) {
+            return Err(Error::Invalid(format!(
+                "the build of a followed stack can't use {}, which is only in the cluster; build it in the same commit, or deploy with a key from CI",
+                name.reference
+            )));
+        }
         let checked = tenant.check_image(&name.reference);
         checked.map_err(|refusal| Error::Invalid(refusal.to_string()))?;
     }

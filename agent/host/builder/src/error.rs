@@ -36,7 +36,8 @@ pub enum Error {
     OutOfMemory,
     /// The command of `RUN` has needed more memory than its tenant may use.
     #[error(
-        "the command was killed at its limit of {0} of memory; that is the `--quota memory` of `minictl follow add`, and at most half of the server's memory"
+        "the command was killed at its limit of {} MiB of memory; that is the `--quota memory` of `minictl follow add`, and at most half of the server's memory",
+        .0.0 >> 20
     )]
     MemoryLimit(spec::size::ByteSize),
     /// The build was interrupted, or another stage has failed.

@@ -153,6 +153,11 @@ fn a_huge_commit_fails_and_leaves_the_leader_its_room() {
         {{ echo ENV A=12345678; for number in $(seq 30); do echo 'ENV A=$A$A'; done; }} >>Dockerfile
         is_refused 'make its Dockerfiles simpler'
 
+        # No file system has such a long name. The commit is not fetched again.
+        git update-index --add --cacheinfo 100644,$(git rev-parse HEAD:index.html),$(printf %0300d 1)
+        git commit -qm long; git push -qf origin main; git read-tree $good; git reset -q --hard $good
+        refuses "can't check this commit out" minictl follow now shop; prints failed status
+
         try; minictl follow rm shop; umount $space"#
     ));
 }
@@ -163,6 +168,7 @@ fn nothing_is_done_for_a_commit_that_is_refused() {
         r#"
         printf "services: {api: {image: $IMAGE, command: sleep 9999, init: true}}" >../eu.yaml
         minictl stack up -d -c ../eu.yaml shop-eu
+        refuses 'choose another name' minictl key create --stack shop-eu follower.shop
         touch ../ready; python3 -m http.server -d .. -b 127.0.0.1 5001 2>../requests & eventually curl 127.0.0.1:5001/ready
         names() { minictl image ls --format '{{.Repository}}' | grep shop | sort -u; }
         before=$(names)
@@ -176,6 +182,8 @@ fn nothing_is_done_for_a_commit_that_is_refused() {
         build 'cache_from: [127.0.0.1:5001/cache]'; is_not_built cache_from
         build 'context: "http://127.0.0.1:5001/context.tar"'; is_not_built 'not in its repository'
         echo 'COPY --from=127.0.0.1:5001/other / /' >>Dockerfile; is_refused registry=127.0.0.1:5001
+        echo 'COPY --from=0.0.0.0:5001/other / /' >>Dockerfile; is_refused registry=0.0.0.0:5001
+        echo 'COPY --from=cluster.local/shop-eu-api / /' >>Dockerfile; is_refused 'only in the cluster'
         echo 'ADD http://127.0.0.1:5001/file /' >>Dockerfile; is_refused 'from a URL'
 
         [ "$(names)" = "$before" ]; code 1 grep -v /ready ../requests; prints first page"#,
