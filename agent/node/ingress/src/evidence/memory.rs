@@ -28,8 +28,9 @@ const VALUE_BITS: u64 = 0xffff_ffff;
 /// The value of [`Fact::UsedBy`] if there was more than one visitor.
 const SEVERAL: u64 = 0;
 const MINUTE_MS: u64 = 60_000;
-/// The most requests of one kind that are remembered for one visitor.
-const PLACES: u32 = 16;
+/// The most requests of one kind that are remembered for one visitor. Two that get the same place
+/// replace each other, so this is far more than the pages that a person goes back to.
+const PLACES: u32 = 256;
 
 /// What matters of a request here.
 #[derive(Debug)]
