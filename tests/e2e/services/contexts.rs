@@ -40,8 +40,9 @@ fn commands_for_another_host_see_its_cluster_and_nothing_of_this_host() {
     }
     run("info").ok().has("manager");
     run("stack up -d shop").ok();
-    run("push cluster.local/shop-web").ok();
-    run("images --cluster").ok().has("shop-web");
+    run("--context default build -qt cluster.local/tool .").ok();
+    run("push cluster.local/tool").ok();
+    run("images --cluster").ok().has("shop-web").has("tool");
     run("stack down shop").ok();
 
     // The program for macOS lets the server build and look up images.

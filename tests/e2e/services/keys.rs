@@ -146,7 +146,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     assert_eq!(plan("1"), plan("wrong"));
     assert!(!plan("1").contains("secrets:"));
     with(&reader, "minictl stack rollback shop").refused(1, &["read-only"]);
-    with(&reader, "minictl push cluster.local/shop-web").refused(1, &["read-only"]);
+    with(&reader, "minictl push cluster.local/blog-web").refused(1, &["read-only"]);
     cluster.eventually("a key expires", || {
         with(&brief, "minictl stack ls").stderr.find("has expired")
     });
