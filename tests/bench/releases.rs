@@ -155,6 +155,11 @@ fn follow_rows() -> Vec<Row> {
         cluster.sh("node1", &format!("cd {directory}; {script}"))
     });
 
+    // A stack's commit also waits for the leader to notice the request, and for a deploy key.
+    let stack = Row {
+        bar: Bar::NONE.goal(AtMost(1.2)),
+        ..stack
+    };
     vec![project, stack]
 }
 
