@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{
-    FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
-};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
 use std::panic::resume_unwind;
 use std::path::{Component, Path, PathBuf};
 use std::thread;
@@ -324,7 +322,7 @@ fn set_attributes(path: &Path, entry: &Entry) -> io::Result<()> {
     // Without root, the user's own files are root's in a container, as on their own machine.
     #[cfg(target_os = "linux")]
     if sys::user_namespace::ordinary_user().is_none() {
-        fchown(&file, Some(entry.owner.0), Some(entry.owner.1))?;
+        std::os::unix::fs::fchown(&file, Some(entry.owner.0), Some(entry.owner.1))?;
     }
     file.set_permissions(Permissions::from_mode(entry.mode))?;
     file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(entry.modified))
