@@ -44,7 +44,7 @@ const OWN_MEMORY_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) fn deploy(job: &Job, quotas: &BTreeMap<String, u64>, global: Global) -> Outcome {
     let half_of_host = follow::sandbox::host_memory().map_err(io::Error::other)? / 2;
-    limit_own_memory(OWN_MEMORY.min(half_of_host));
+    limit_own_memory(OWN_MEMORY.min(half_of_host))?;
 
     let (mut process, mut reader) = ReaderProcess::start(job)?;
     let run_sops = |arguments: &[&str], content: &[u8]| {
@@ -196,7 +196,10 @@ fn step_limits(quotas: &BTreeMap<String, u64>, most_memory: u64) -> StepLimits {
 
 /// Ends this process when it has more than `limit` bytes of memory, as the variables or the stages
 /// of a Dockerfile can make it. A resource limit would pass to the containers that it starts.
-fn limit_own_memory(limit: u64) {
+fn limit_own_memory(limit: u64) -> io::Result<()> {
+    // If the memory can't be measured here, there would be no limit.
+    follow::sandbox::own_memory().map_err(io::Error::other)?;
+
     thread::spawn(move || {
         while !follow::sandbox::own_memory().is_ok_and(|bytes| bytes > limit) {
             thread::sleep(OWN_MEMORY_INTERVAL);
@@ -207,6 +210,7 @@ fn limit_own_memory(limit: u64) {
         ));
         std::process::exit(1);
     });
+    Ok(())
 }
 
 /// Runs `up` while this host has a network with this name. A killed `up` leaves it to the next one.
