@@ -32,8 +32,8 @@ pub struct Request {
     /// The project only serves to select containers that exist. Then the `env_file`, `secrets` and
     /// `configs` of services are not read, and no service has to be enabled.
     pub only_outline: bool,
-    /// Nobody is going to read the warnings, so nothing is guessed: a variable that is not set is
-    /// an error, and the default files are not looked for in the directories above.
+    /// The load runs without a person who could read its warnings. It then refuses a variable that
+    /// is not set, and doesn't search the parent directories for the default files.
     pub is_unattended: bool,
     /// See [`Project::all_resources`](crate::Project::all_resources).
     pub all_resources: bool,

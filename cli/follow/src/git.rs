@@ -62,7 +62,7 @@ const CREDENTIALS: &str = "credentials";
 /// The most bytes of host keys that are kept. They are stored by the managers.
 const MAX_KNOWN_HOSTS_BYTES: u64 = 16 << 10;
 
-/// What the authors and the server of a repository may do on this host.
+/// The rights that the authors and the server of a repository have on this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
     /// All that this process may do, as with a project.

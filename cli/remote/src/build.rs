@@ -57,7 +57,7 @@ pub fn network_of_tenant(name: &str) -> String {
 }
 
 /// Describes a build of a followed stack for the managers, which decide what it may do. The pattern
-/// lists every field, so that a new one doesn't compile until somebody has decided about it.
+/// lists every field, so the compiler makes the author of a new field review it here.
 ///
 /// # Errors
 /// The build needs something that only a person's machine has, whatever its rights are.

@@ -1,4 +1,4 @@
-//! Files whose warnings nobody is going to read.
+//! Loads files as a follower does, without a person who could read the warnings.
 
 use crate::{Request, Source, load};
 

@@ -16,7 +16,7 @@ pub(super) enum Reputation {
     Newcomer,
     /// The very same request has worked for this visitor, and lately its kind for others too.
     Regular,
-    /// The very same request has worked for this visitor, and nobody else uses its kind.
+    /// The same request has worked for this visitor. No other visitor sends similar requests.
     OnlyUser,
 }
 
