@@ -45,8 +45,8 @@ impl<'a> Extender<'a> {
     }
 
     /// Extends every service of a document. Services that it doesn't contain are searched in the
-    /// documents below it.
-    pub(crate) fn extend(mut self, document: &mut Map, below: &[&Node]) -> Result<()> {
+    /// document below it.
+    pub(crate) fn extend(mut self, document: &mut Map, below: Option<&Node>) -> Result<()> {
         let Some(Value::Map(services)) = document.get("services").map(|node| &node.value) else {
             return Ok(());
         };
@@ -58,7 +58,7 @@ impl<'a> Extender<'a> {
         if !known.iter().any(extends) {
             return Ok(());
         }
-        for node in below.iter().filter_map(|node| services_of(node)) {
+        if let Some(node) = below.and_then(services_of) {
             for (key, service) in &node.0 {
                 if known.get(&key.text).is_none() {
                     known.0.push((key.clone(), service.clone()));

@@ -3,8 +3,11 @@
 //! Mappings are merged key by key, single values replaced, lists appended; what names the same
 //! thing (a port, a mount, a file) replaces it. `!reset` and `!override` stay on what they were
 //! written at until everything is merged, so that it is the same in which order files are merged.
+//!
+//! Invariant: merging a file with itself changes nothing. Two included files often include a third.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::path::PathBuf;
 
 use crate::error::{Fault, Result};
 use crate::location::{Notes, Path};
@@ -66,14 +69,7 @@ fn by_rule(base: Node, over: Node, path: &[&str], notes: &Notes) -> Result<Node>
             });
         }
         (Value::Map(base), Value::Map(over)) => Value::Map(maps(base, over, path, notes)?),
-        (Value::List(mut items), Value::List(more)) => {
-            items.extend(more);
-            match rule {
-                Rule::Keyed(key) => keep_last(&mut items, key, |_, _| {}),
-                _ => keep_first(&mut items),
-            }
-            Value::List(items)
-        }
+        (Value::List(base), Value::List(over)) => Value::List(lists(base, over, &rule, notes)),
         _ => {
             let file = notes.file(base_at.file);
             let why = format!(
@@ -106,6 +102,51 @@ fn maps(mut base: Map, over: Map, path: &[&str], notes: &Notes) -> Result<Map> {
     Ok(base)
 }
 
+/// Appends the items that `base` doesn't have yet. An item that one file repeats stays repeated.
+fn lists(mut base: Vec<Node>, mut over: Vec<Node>, rule: &Rule, notes: &Notes) -> Vec<Node> {
+    let known: HashSet<Content> = base.iter().map(|item| Content::of(item, notes)).collect();
+    // An item with a key replaces even an equal one, because its paths are relative to its file.
+    let has_key = |item: &Node| matches!(rule, Rule::Keyed(key) if key(item).is_some());
+    over.retain(|item| has_key(item) || !known.contains(&Content::of(item, notes)));
+
+    base.extend(over);
+    if let Rule::Keyed(key) = rule {
+        keep_last(&mut base, *key, |_, _| {});
+    }
+    base
+}
+
+/// The value of a node, without its place, its quotes and the order of its keys.
+#[derive(PartialEq, Eq, Hash)]
+enum Content {
+    Null,
+    Text(String),
+    Path(PathBuf),
+    List(Vec<Content>),
+    Map(BTreeMap<String, Content>),
+}
+
+impl Content {
+    fn of(node: &Node, notes: &Notes) -> Content {
+        let entry = |(key, value): (&str, &Node)| {
+            let content = match value.as_text() {
+                // Files of two directories mean different things by `./src`.
+                Some(text) if key == "path" => Content::Path(notes.resolve(value.at, text)),
+                _ => Content::of(value, notes),
+            };
+            (key.to_owned(), content)
+        };
+        match &node.value {
+            Value::Null => Content::Null,
+            Value::Scalar(scalar) => Content::Text(scalar.text.clone()),
+            Value::List(items) => {
+                Content::List(items.iter().map(|item| Content::of(item, notes)).collect())
+            }
+            Value::Map(map) => Content::Map(map.iter().map(entry).collect()),
+        }
+    }
+}
+
 fn drivers_differ(base: &Node, over: &Node) -> bool {
     let driver = |node: &Node| node.as_map()?.get("driver")?.as_text().map(str::to_owned);
     matches!((driver(base), driver(over)), (Some(base), Some(over)) if base != over)
@@ -121,7 +162,8 @@ fn rule(path: &[&str]) -> Rule {
             "environment" | "labels" | "sysctls" | "annotations",
             _,
         ]
-        | ["services", _, "ulimits", _] => Rule::Replace,
+        | ["services", _, "ulimits", _]
+        | ["services", _, "build", "ulimits", _] => Rule::Replace,
         ["services", _, "logging"] => Rule::Logging,
         ["services", _, key] => match KEYED.iter().find(|(known, _)| *known == key) {
             Some((_, key)) => Rule::Keyed(*key),
@@ -198,15 +240,6 @@ fn keep_last(items: &mut Vec<Node>, key: ItemKey, mut dropped: impl FnMut(&Node,
         }
     }
     *items = kept;
-}
-
-/// Keeps the first of equal scalars.
-fn keep_first(items: &mut Vec<Node>) {
-    let mut known = std::collections::HashSet::new();
-    items.retain(|item| match item.as_text() {
-        Some(text) => known.insert(text.to_owned()),
-        None => true,
-    });
 }
 
 /// Removes items that a later item of the same list replaces.
@@ -360,6 +393,21 @@ mod tests {
                 "env_file: [b.env, {path: a.env, required: false}]",
             ],
             "env_file:\n  - path: a.env\n    required: false\n  - path: b.env",
+        );
+    }
+
+    #[test]
+    fn an_item_of_both_files_is_kept_once() {
+        let hook = "post_start: [{command: a, user: b}]";
+        check(
+            &[hook, "post_start: [{user: 'b', command: a}, {command: c}]"],
+            "post_start:\n  - command: a\n    user: b\n  - command: c",
+        );
+
+        let twice = "post_start: [{command: a}, {command: a}]";
+        check(
+            &[twice, twice],
+            "post_start:\n  - command: a\n  - command: a",
         );
     }
 

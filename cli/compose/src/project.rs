@@ -170,12 +170,15 @@ pub(crate) fn load(
         Some(list) => include::load(&list, &path, environment, chain, notes)?,
         None => None,
     };
-    let below: Vec<&Node> = included.iter().chain(below).collect();
-    Extender::new(environment, notes).extend(map, &below)?;
-    match included {
-        Some(included) => merge(included, node, &[], notes),
-        None => Ok(node),
+
+    // A service may extend one that is included and overridden, so both parts must be merged first.
+    if let Some(included) = included {
+        node = merge(included, node, &[], notes)?;
     }
+    if let Some(map) = node.as_map_mut() {
+        Extender::new(environment, notes).extend(map, below)?;
+    }
+    Ok(node)
 }
 
 /// The documents of one file, laid over each other.

@@ -1,6 +1,7 @@
 //! Mounts: `-v`, `--mount`, `--tmpfs`, `--volumes-from`.
 
 pub mod change;
+mod tmpfs;
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -225,11 +226,13 @@ impl MountSpec {
         let mut read_only = false;
         for option in given.split(',').filter(|option| !option.is_empty()) {
             match option.split_once('=') {
-                Some(("size", value)) => size = Some(value.parse::<ByteSize>()?),
+                Some(("size", value)) if !value.ends_with('%') => {
+                    size = Some(value.parse::<ByteSize>()?)
+                }
                 Some(("mode", value)) => mode = Some(file_mode(value)?),
                 None if option == "ro" => read_only = true,
                 None if option == "rw" => read_only = false,
-                _ => options.push(tmpfs_option(option).map_err(fail)?),
+                _ => options.push(tmpfs::option(option).map_err(fail)?),
             }
         }
 
@@ -351,7 +354,7 @@ impl MountKeys {
                 options: self
                     .tmpfs_options
                     .iter()
-                    .map(|option| tmpfs_option(option))
+                    .map(|option| tmpfs::option(option))
                     .collect::<Result<_, _>>()?,
             },
         };
@@ -367,23 +370,6 @@ impl MountKeys {
             Some(subpath) => mount.with_subpath(subpath),
             None => Ok(mount),
         }
-    }
-}
-
-/// Checks an option of a tmpfs other than its size, its mode, `ro` and `rw`.
-fn tmpfs_option(option: &str) -> Result<String, MountError> {
-    const FLAGS: [&str; 8] = [
-        "noexec", "exec", "nosuid", "suid", "nodev", "dev", "noatime", "relatime",
-    ];
-    let is_known = match option.split_once('=') {
-        Some(("uid" | "gid" | "nr_inodes" | "nr_blocks", value)) => value.parse::<u32>().is_ok(),
-        Some(_) => false,
-        None => FLAGS.contains(&option),
-    };
-    if is_known {
-        Ok(option.to_owned())
-    } else {
-        Err(MountError::TmpfsOption(option.to_owned()))
     }
 }
 

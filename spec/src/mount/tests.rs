@@ -183,7 +183,27 @@ fn tmpfs_is_read() {
     check("/run:ro,uid=5", Ok("tmpfs 0 0 uid=5 on /run ro -"));
     check("run", Err("not an absolute path"));
     check("/run:size=x", Err("size"));
-    check("/run:what", Err("unknown"));
+    for option in [
+        "async",
+        "defaults",
+        "nodiratime",
+        "size=50%",
+        "nr_inodes=1k",
+        "mpol=bind:0",
+    ] {
+        let expected = format!("tmpfs 0 0 {option} on /run rw -");
+        check(&format!("/run:{option}"), Ok(&expected));
+    }
+    for option in [
+        "what",
+        "bind",
+        "remount",
+        "size=x%",
+        "nr_inodes=k",
+        "mpol=any",
+    ] {
+        check(&format!("/run:{option}"), Err("unknown"));
+    }
 }
 
 #[test]

@@ -159,6 +159,7 @@ fn build(node: &mut Node, path: &Path) -> Result<()> {
     for key in ["args", "labels", "additional_contexts", "ssh"] {
         each(build, key, &path.key(key), pairs)?;
     }
+    each(build, "no_cache_filter", &path.key("no_cache_filter"), list)?;
     each(build, "extra_hosts", &path.key("extra_hosts"), hosts)?;
     each(build, "secrets", &path.key("secrets"), |node, _| {
         long_items(node, "source");

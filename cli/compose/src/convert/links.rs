@@ -8,6 +8,7 @@ use spec::suggest::did_you_mean;
 use super::depends::ServiceDependency;
 use super::service::Service;
 use crate::error::Result;
+use crate::location::Notes;
 use crate::view::{Fields, ValueLocation};
 
 /// Names that a service brings along.
@@ -55,7 +56,7 @@ pub(super) fn names(fields: &Fields<'_>) -> Result<ServiceNames> {
 
 /// Adds the aliases to the services, on the networks that they share with the service that uses
 /// them.
-pub(super) fn connect(services: &mut [Service]) -> Result<()> {
+pub(super) fn connect(services: &mut [Service], notes: &Notes) -> Result<()> {
     let indexes: BTreeMap<String, usize> = services
         .iter()
         .enumerate()
@@ -77,15 +78,17 @@ pub(super) fn connect(services: &mut [Service]) -> Result<()> {
                 services[caller].host.links.push((service, alias));
                 continue;
             }
+            let shared = networks(&services[caller]);
+            if shared.is_disjoint(&networks(&services[called])) {
+                let why = format!(
+                    "`{service}` starts first, but the link gives it no name: the services share no network"
+                );
+                notes.warn(location.at, &location.path, why);
+                continue;
+            }
             if *taken.entry(alias.clone()).or_insert(called) != called {
                 return Err(location.fault(format!(
                     "`{alias}` is already the name of another service on the network; use another alias"
-                )));
-            }
-            let shared = networks(&services[caller]);
-            if shared.is_disjoint(&networks(&services[called])) {
-                return Err(location.fault(format!(
-                    "`{service}` can't be reached: connect both services to the same network"
                 )));
             }
             add(&mut services[called], &alias, &shared);

@@ -155,7 +155,7 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         made.push(service);
     }
 
-    links::connect(&mut made)?;
+    links::connect(&mut made, notes)?;
     if !notes.on_host {
         protection::require_leases(made.iter_mut().map(|service| &mut service.spec).collect());
     }

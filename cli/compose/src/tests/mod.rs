@@ -3,5 +3,6 @@
 mod both_ways;
 mod errors;
 mod files;
+mod merging;
 mod stack;
 mod unattended;

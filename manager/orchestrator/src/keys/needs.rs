@@ -22,7 +22,8 @@ const CAPABILITIES: &str =
     "CHOWN DAC_OVERRIDE FOWNER FSETID KILL NET_BIND_SERVICE SETGID SETUID SYS_CHROOT";
 const SECURITY_OPTIONS: &str = "no-new-privileges no-new-privileges:true no-new-privileges=true";
 const ULIMITS: &str = "core fsize memlock nofile nproc stack";
-const TMPFS_OPTIONS: &str = "exec gid mode nodev noexec nosuid ro rw size uid";
+const TMPFS_OPTIONS: &str = "async atime defaults diratime dirsync exec gid mode noatime nodev \
+    nodiratime noexec norelatime nostrictatime nosuid relatime ro rw size strictatime sync uid";
 const NETWORK_OPTIONS: &str = "mtu com.docker.network.driver.mtu";
 
 /// Maps each allowance to the first object that needs it.

@@ -146,12 +146,6 @@ fn objects_that_are_not_what_a_service_means() {
         "services.web.links[0]",
         "service `bd` does not exist",
     );
-    refused(
-        "links: [db]\n    networks: [front]",
-        "  db: {image: db, networks: [back]}\nnetworks: {front: , back: }",
-        "services.web.links[0]",
-        "`db` can't be reached",
-    );
 }
 
 #[test]
