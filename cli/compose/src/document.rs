@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::canonical::WORKLOADS;
 use crate::error::{Error, Fault};
 use crate::host::built_image;
 use crate::location::{Notes, Path};
 use crate::request::Request;
 use crate::template::{self, Variable};
 use crate::tree::{Map, Node, Value};
-use crate::{convert, project_name, render, resolved, values, write};
+use crate::{convert, project_name, render, resolve, resolved, values, write};
 
 /// Merged compose files.
 pub struct Document {
@@ -74,9 +75,10 @@ impl Document {
         entries(&self.root, "models").filter_map(|(_, entry)| field(entry, "model")?.as_text())
     }
 
-    /// The profiles of the services.
+    /// The profiles of the services and jobs.
     pub fn profiles(&self) -> BTreeSet<String> {
-        let lists = entries(&self.root, "services")
+        let lists = self
+            .workloads()
             .filter_map(|(_, service)| field(service, "profiles")?.as_list());
         lists
             .flatten()
@@ -85,7 +87,7 @@ impl Document {
             .collect()
     }
 
-    /// The image of each service, by the name of the service.
+    /// The image of each service and job, by its name.
     pub fn images(&self) -> BTreeMap<&str, String> {
         let image = |(name, service)| {
             let given = field(service, "image").and_then(Node::as_text);
@@ -94,7 +96,7 @@ impl Document {
                 given.map_or_else(|| built_image(&self.name, name), str::to_owned),
             )
         };
-        entries(&self.root, "services").map(image).collect()
+        self.workloads().map(image).collect()
     }
 
     /// The variables that were left unresolved, by name.
@@ -129,19 +131,19 @@ impl Document {
         only: bool,
         pin: impl Fn(&str) -> Result<String, E>,
     ) -> Result<(), E> {
-        let services = self
-            .section("services")
-            .into_iter()
-            .flat_map(|map| &mut map.0);
-        for service in services.filter_map(|(_, service)| service.as_map_mut()) {
+        let Some(root) = self.root.as_map_mut() else {
+            return Ok(());
+        };
+        for service in resolve::workloads(root).filter_map(|(_, _, node)| node.as_map_mut()) {
             service.0.retain(|(key, _)| !only || key.text == "image");
             if let Some(Value::Scalar(image)) = service.get_mut("image").map(|node| &mut node.value)
             {
                 image.text = pin(&image.text)?;
             }
         }
-        if only && let Some(root) = self.root.as_map_mut() {
-            root.0.retain(|(key, _)| key.text == "services");
+        if only {
+            root.0
+                .retain(|(key, _)| WORKLOADS.contains(&key.text.as_str()));
         }
         Ok(())
     }
@@ -162,6 +164,11 @@ impl Document {
             &self.root,
             !self.notes.unresolved.variables,
         )
+    }
+
+    fn workloads(&self) -> impl Iterator<Item = (&str, &Node)> {
+        let sections = WORKLOADS.into_iter();
+        sections.flat_map(|section| entries(&self.root, section))
     }
 
     fn section(&mut self, name: &str) -> Option<&mut Map> {

@@ -38,6 +38,7 @@ const KEYS: &[(&str, &str)] = &[
     ("services.*.volumes.*", "consistency source"),
     ("services.*.volumes.*.bind", "propagation"),
     ("services.*.volumes.*.volume", "subpath"),
+    ("jobs.*.triggers.schedule.*", "timezone"),
     ("networks.*", "driver name"),
     ("networks.*.ipam", "driver"),
     ("networks.*.ipam.config.*", "gateway ip_range subnet"),
@@ -52,6 +53,9 @@ pub(crate) fn remove_empty(root: &mut Node) {
     for (path, keys) in KEYS {
         let path: Vec<&str> = path.split('.').collect();
         remove_below(root, &path, keys);
+        if let ["services", rest @ ..] = &path[..] {
+            remove_below(root, &[&["jobs"], rest].concat(), keys);
+        }
     }
 }
 

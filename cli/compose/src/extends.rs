@@ -1,4 +1,5 @@
-//! `extends`: a service that is laid over another one, of the same file or of another.
+//! `extends`: a service that is laid over another one, of the same file or of another. A job
+//! extends another job in the same way.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -17,6 +18,8 @@ use crate::tree::{Map, Node, Value};
 type Origin = Option<PathBuf>;
 
 pub(crate) struct Extender<'a> {
+    /// `services` or `jobs`.
+    section: &'static str,
     environment: &'a Environment,
     notes: &'a Notes,
     /// Services of other files, as they are written.
@@ -35,8 +38,13 @@ struct Base {
 }
 
 impl<'a> Extender<'a> {
-    pub(crate) fn new(environment: &'a Environment, notes: &'a Notes) -> Extender<'a> {
+    pub(crate) fn new(
+        section: &'static str,
+        environment: &'a Environment,
+        notes: &'a Notes,
+    ) -> Extender<'a> {
         Extender {
+            section,
             environment,
             notes,
             files: HashMap::new(),
@@ -47,7 +55,7 @@ impl<'a> Extender<'a> {
     /// Extends every service of a document. Services that it doesn't contain are searched in the
     /// document below it.
     pub(crate) fn extend(mut self, document: &mut Map, below: Option<&Node>) -> Result<()> {
-        let Some(Value::Map(services)) = document.get("services").map(|node| &node.value) else {
+        let Some(Value::Map(services)) = document.get(self.section).map(|node| &node.value) else {
             return Ok(());
         };
         let mut known = services.clone();
@@ -58,7 +66,7 @@ impl<'a> Extender<'a> {
         if !known.iter().any(extends) {
             return Ok(());
         }
-        if let Some(node) = below.and_then(services_of) {
+        if let Some(node) = below.and_then(|below| self.services_of(below)) {
             for (key, service) in &node.0 {
                 if known.get(&key.text).is_none() {
                     known.0.push((key.clone(), service.clone()));
@@ -69,7 +77,7 @@ impl<'a> Extender<'a> {
         let known = Rc::new(known);
         for name in names {
             let service = self.service(&known, &None, &name, &mut Vec::new())?;
-            let services = document.get_mut("services").and_then(Node::as_map_mut);
+            let services = document.get_mut(self.section).and_then(Node::as_map_mut);
             if let Some(entry) = services.and_then(|services| services.get_mut(&name)) {
                 *entry = service;
             }
@@ -102,7 +110,8 @@ impl<'a> Extender<'a> {
             let names = chain.iter().map(|(_, name)| name.as_str());
             let names: Vec<&str> = names.chain([base.name.as_str()]).collect();
             let why = format!(
-                "services extend each other in a cycle: {}",
+                "{} extend each other in a cycle: {}",
+                self.section,
                 names.join(" -> ")
             );
             return Err(Fault::new(base.at, &base.path, why));
@@ -117,19 +126,20 @@ impl<'a> Extender<'a> {
                 None => String::new(),
             };
             let hint = did_you_mean(&base.name, others.iter().map(|(name, _)| name));
-            let why = format!("service `{}` does not exist{suffix}{hint}", base.name);
+            let noun = self.section.trim_end_matches('s');
+            let why = format!("{noun} `{}` does not exist{suffix}{hint}", base.name);
             return Err(Fault::new(base.at, &base.path, why));
         }
         let mut below = self.service(&others, &base.origin, &base.name, chain)?;
         chain.pop();
         remove_reset(&mut below);
-        let merged = merge(below, service, &["services", name], self.notes)?;
+        let merged = merge(below, service, &[self.section, name], self.notes)?;
         self.done.insert(this, merged.clone());
         Ok(merged)
     }
 
     fn base(&self, extends: &Node, origin: &Origin, service: &str) -> Result<Base> {
-        let path = Path::of("services").key(service).key("extends");
+        let path = Path::of(self.section).key(service).key("extends");
         let Some(map) = extends.as_map() else {
             let why = format!("must be a name or a mapping, but is {}", extends.kind());
             return Err(Fault::new(extends.at, &path, why));
@@ -183,12 +193,12 @@ impl<'a> Extender<'a> {
             text,
         };
         let document = documents(input, &parent(path), self.environment, self.notes)?;
-        let services = Rc::new(services_of(&document).cloned().unwrap_or_default());
+        let services = Rc::new(self.services_of(&document).cloned().unwrap_or_default());
         self.files.insert(path.clone(), Rc::clone(&services));
         Ok(services)
     }
-}
 
-fn services_of(document: &Node) -> Option<&Map> {
-    document.as_map()?.get("services")?.as_map()
+    fn services_of<'n>(&self, document: &'n Node) -> Option<&'n Map> {
+        document.as_map()?.get(self.section)?.as_map()
+    }
 }

@@ -153,23 +153,27 @@ fn drivers_differ(base: &Node, over: &Node) -> bool {
 }
 
 fn rule(path: &[&str]) -> Rule {
+    match path {
+        ["services" | "jobs", _, in_service @ ..] => rule_in_service(in_service),
+        ["networks", _, "ipam", "config"] => Rule::Keyed(|node| text_of(node, "subnet")),
+        _ => Rule::Usual,
+    }
+}
+
+fn rule_in_service(path: &[&str]) -> Rule {
     match *path {
-        ["services", _, "command" | "entrypoint"]
-        | ["services", _, "healthcheck", "test"]
+        ["command" | "entrypoint"]
+        | ["healthcheck", "test"]
         | [
-            "services",
-            _,
-            "environment" | "labels" | "sysctls" | "annotations",
+            "environment" | "labels" | "sysctls" | "annotations" | "ulimits",
             _,
         ]
-        | ["services", _, "ulimits", _]
-        | ["services", _, "build", "ulimits", _] => Rule::Replace,
-        ["services", _, "logging"] => Rule::Logging,
-        ["services", _, key] => match KEYED.iter().find(|(known, _)| *known == key) {
+        | ["build", "ulimits", _] => Rule::Replace,
+        ["logging"] => Rule::Logging,
+        [key] => match KEYED.iter().find(|(known, _)| *known == key) {
             Some((_, key)) => Rule::Keyed(*key),
             None => Rule::Usual,
         },
-        ["networks", _, "ipam", "config"] => Rule::Keyed(|node| text_of(node, "subnet")),
         _ => Rule::Usual,
     }
 }

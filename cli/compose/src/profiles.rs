@@ -1,15 +1,17 @@
 //! Services that are enabled by profiles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::canonical::WORKLOADS;
 use crate::environment::Environment;
 use crate::error::{Fault, Result};
 use crate::location::{Notes, Path};
 use crate::request::Request;
+use crate::resolve::workloads;
 use crate::tree::{Map, Node, Value};
 
-/// Removes the services whose profiles are not enabled, and optional dependencies on them. Returns
-/// their names.
+/// Removes the services and jobs whose profiles are not enabled, and optional dependencies on them.
+/// Returns their names.
 pub(crate) fn select(
     root: &mut Map,
     request: &Request,
@@ -25,30 +27,31 @@ pub(crate) fn select(
                 .map(|name| name.trim().to_owned()),
         );
     }
+    refuse_shared_names(root)?;
+
     let all = enabled.iter().any(|profile| profile == "*");
-    let Some(services) = root.get_mut("services").and_then(Node::as_map_mut) else {
-        return Ok(Vec::new());
-    };
-    for (key, service) in &services.0 {
+    for (path, key, service) in workloads(root) {
         if request.services.contains(&key.text) {
-            let path = Path::of("services").key(&key.text).key("profiles");
-            enabled.extend(profiles(service, &path)?);
+            enabled.extend(profiles(service, &path.key("profiles"))?);
         }
     }
     let mut disabled: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (key, service) in &services.0 {
-        let path = Path::of("services").key(&key.text).key("profiles");
-        let profiles = profiles(service, &path)?;
+    for (path, key, service) in workloads(root) {
+        let profiles = profiles(service, &path.key("profiles"))?;
         let is_enabled = |profile: &String| enabled.contains(profile);
         if !profiles.is_empty() && !all && !profiles.iter().any(is_enabled) {
             disabled.insert(key.text.clone(), profiles);
         }
     }
-    services
-        .0
-        .retain(|(key, _)| !disabled.contains_key(&key.text));
-    for (key, service) in &mut services.0 {
-        let path = Path::of("services").key(&key.text).key("depends_on");
+    for section in WORKLOADS {
+        if let Some(entries) = root.get_mut(section).and_then(Node::as_map_mut) {
+            entries
+                .0
+                .retain(|(key, _)| !disabled.contains_key(&key.text));
+        }
+    }
+    for (path, _, service) in workloads(root) {
+        let path = path.key("depends_on");
         let depends_on = service
             .as_map_mut()
             .and_then(|map| map.get_mut("depends_on"));
@@ -57,6 +60,18 @@ pub(crate) fn select(
         }
     }
     Ok(disabled.into_keys().collect())
+}
+
+/// A name selects a service or a job, so the two can't share one, even in different profiles.
+fn refuse_shared_names(root: &mut Map) -> Result<()> {
+    let mut names = BTreeSet::new();
+    for (path, key, _) in workloads(root) {
+        if !names.insert(&key.text) {
+            let why = format!("`{}` is both a service and a job; rename one", key.text);
+            return Err(Fault::new(key.at, &path, why));
+        }
+    }
+    Ok(())
 }
 
 fn profiles(service: &Node, path: &Path) -> Result<Vec<String>> {

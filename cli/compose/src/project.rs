@@ -3,7 +3,7 @@
 
 use std::path::{Path as FilePath, PathBuf};
 
-use crate::canonical::canonical;
+use crate::canonical::{WORKLOADS, canonical};
 use crate::empty::remove_empty;
 use crate::environment::{Environment, NamedFile, unreadable_file};
 use crate::error::{Fault, Result};
@@ -176,7 +176,9 @@ pub(crate) fn load(
         node = merge(included, node, &[], notes)?;
     }
     if let Some(map) = node.as_map_mut() {
-        Extender::new(environment, notes).extend(map, below)?;
+        for section in WORKLOADS {
+            Extender::new(section, environment, notes).extend(map, below)?;
+        }
     }
     Ok(node)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path as FilePath;
 
+use crate::canonical::WORKLOADS;
 use crate::dotenv::{self, Variables};
 use crate::environment::{Environment, read_into, unreadable_file};
 use crate::error::Result;
@@ -29,8 +30,7 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
         device(volume, environment, notes);
     }
     let mut default = None;
-    for (key, service) in entries(root, "services") {
-        let path = Path::of("services").key(&key.text);
+    for (path, key, service) in workloads(root) {
         let at = service.at;
         let Some(service) = service.as_map_mut() else {
             continue;
@@ -67,6 +67,17 @@ fn entries<'a>(root: &'a mut Map, section: &str) -> impl Iterator<Item = (&'a Ke
     let map = root.get_mut(section).and_then(Node::as_map_mut);
     map.into_iter()
         .flat_map(|map| map.0.iter_mut().map(|(key, node)| (&*key, node)))
+}
+
+/// Returns the services and the jobs, each with its path.
+pub(crate) fn workloads(root: &mut Map) -> impl Iterator<Item = (Path, &Key, &mut Node)> {
+    let sections = root.0.iter_mut();
+    let sections = sections.filter(|(section, _)| WORKLOADS.contains(&section.text.as_str()));
+    sections.flat_map(|(section, node)| {
+        let path = Path::of(&section.text);
+        let entries = node.as_map_mut().into_iter().flat_map(|map| &mut map.0);
+        entries.map(move |(key, node)| (path.key(&key.text), &*key, node))
+    })
 }
 
 /// Names with their values: later ones count.

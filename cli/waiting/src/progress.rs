@@ -27,6 +27,8 @@ pub(crate) struct ServiceProgress {
     pub(crate) job: bool,
     /// Whether it is a job with a schedule.
     pub(crate) scheduled: bool,
+    /// Whether it is a job that only a person starts.
+    pub(crate) manual: bool,
     pub(crate) running: u64,
     pub(crate) wanted: u64,
     pub(crate) completed: u64,
@@ -141,7 +143,8 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         name: short(&service.spec.name),
         full: service.spec.name.clone(),
         job,
-        scheduled: !service.spec.schedule.is_empty(),
+        scheduled: !service.spec.schedules().is_empty(),
+        manual: service.spec.is_triggered() && service.spec.schedules().is_empty(),
         running: view.running,
         wanted: view.wanted,
         completed: view.completed,
@@ -241,6 +244,7 @@ impl ServiceProgress {
             _ if self.failed => "failed",
             _ if self.failing => "failing",
             _ if self.converged && self.scheduled => "scheduled",
+            _ if self.converged && self.manual => "ready for `compose run`",
             _ if self.converged && self.job => "complete",
             _ if self.converged && !self.unproven.is_zero() => "running, checking that it stays up",
             _ if self.converged && self.ending > 0 => "stopping old tasks",

@@ -18,6 +18,7 @@ pub mod gate;
 mod hosts;
 pub mod http;
 pub mod image;
+mod job;
 pub mod key;
 mod meta;
 pub mod network;
@@ -39,6 +40,7 @@ pub mod stack;
 pub mod storage;
 pub mod task;
 pub mod template;
+mod triggers;
 pub mod volume;
 pub mod wire;
 
@@ -88,6 +90,7 @@ pub use spec::{Timestamp, stop};
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
 pub use storage::{NodeStorage, ProjectSite};
 pub use task::{Cause, Health, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};
+pub use triggers::{JobSchedule, NotManual, Triggers};
 pub use volume::{
     BackupAccess, BackupResult, OperationKind, OperationPhase, StepReport, StoredAttempt,
     StoredBackup, StoredOverride, Volume, VolumeOperation, VolumeOrders, VolumePolicy,

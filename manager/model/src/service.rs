@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use spec::Timestamp;
 
+use crate::triggers::Triggers;
 use crate::{
     Autoscale, Autoscaled, ContainerSpec, GateWait, Latch, Meta, PortSpec, Resources, Rollout,
 };
@@ -75,6 +76,9 @@ pub struct Service {
     /// The number of the last run that had not ended when the next one was due; 0 for none.
     #[prost(uint64, tag = "25")]
     pub overdue_run: u64,
+    /// The number of scheduled runs that wait for the one in progress.
+    #[prost(uint32, tag = "80")]
+    pub queued_runs: u32,
     /// Counts the requests that have changed `spec`; not automatic rollbacks or autoscaling.
     #[prost(uint64, tag = "19")]
     pub generation: u64,
@@ -119,6 +123,9 @@ pub struct ServiceSpec {
     /// When a job runs: five fields of cron, UTC; empty for once.
     #[prost(string, tag = "14")]
     pub schedule: String,
+    /// Set for a job of the section `jobs`, which a deployment doesn't start.
+    #[prost(message, optional, tag = "80")]
+    pub triggers: Option<Triggers>,
     /// How many tasks of a new revision are updated first; `None` for no canaries.
     #[prost(message, optional, tag = "15")]
     pub canary: Option<Canary>,

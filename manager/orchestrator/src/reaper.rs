@@ -90,7 +90,7 @@ fn is_forgotten(service: &Service, task: &Task) -> bool {
     is_past(task)
         && ((task.desired_state() == TaskState::Remove && !was_cut_short)
             || task.status.state() == TaskState::Orphaned
-            || (task.job_iteration < service.job_iteration && service.spec.schedule.is_empty()))
+            || (task.job_iteration < service.job_iteration && !service.spec.is_triggered()))
 }
 
 /// Removes old revisions, except those that are still in use or needed for a rollback.

@@ -38,6 +38,7 @@ mod restarts;
 mod restores;
 mod retention;
 mod rights;
+mod single_server;
 mod sops;
 mod talk;
 mod updates;

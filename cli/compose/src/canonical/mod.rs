@@ -12,7 +12,12 @@ use crate::merge;
 use crate::tree::{Key, Map, Mark, Node, Value};
 
 /// Sections of a file with named entries.
-pub(crate) const SECTIONS: [&str; 5] = ["services", "networks", "volumes", "secrets", "configs"];
+pub(crate) const SECTIONS: [&str; 6] = [
+    "services", "jobs", "networks", "volumes", "secrets", "configs",
+];
+
+/// The sections whose entries run containers. They have the same forms, and share their names.
+pub(crate) const WORKLOADS: [&str; 2] = ["services", "jobs"];
 
 pub(crate) const NO_SERVICES: &str = "the file has no services: add at least one under `services`";
 
@@ -32,7 +37,7 @@ pub(crate) fn canonical(document: &mut Map, notes: &Notes) -> Result<()> {
                 let path = path.key(&key.text);
                 check_name(key, &path)?;
                 match section {
-                    "services" => service(entry, &path, notes)?,
+                    "services" | "jobs" => service(entry, &path, notes)?,
                     _ => object(entry, &path)?,
                 }
             }

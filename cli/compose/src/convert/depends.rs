@@ -164,6 +164,11 @@ fn check(dependency: &ServiceDependency, other: &Service, notes: &Notes) -> Resu
     let hint = |why: String| notes.warn(dependency.at, &dependency.path, why);
     let check = other.spec.task.container.healthcheck.as_ref();
     let disabled = check.is_some_and(health::is_disabled);
+    if other.spec.triggers.is_some() {
+        return fault(format!(
+            "`{name}` is a job, which only its triggers start; to wait for it, move it to `services` and depend on it with `condition: service_completed_successfully`"
+        ));
+    }
     match dependency.condition {
         DependencyCondition::Started => {}
         DependencyCondition::Healthy if disabled => {

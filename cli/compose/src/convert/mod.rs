@@ -11,6 +11,7 @@ mod health;
 mod hooks;
 mod host;
 mod https;
+mod jobs;
 mod links;
 mod mounts;
 pub(crate) mod names;
@@ -103,6 +104,7 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
     fields.get("version");
     fields.get("name");
     let services = fields.get("services");
+    let jobs = fields.get("jobs");
     let networks = fields.get("networks");
     let volumes = fields.get("volumes");
     let secrets = fields.get("secrets");
@@ -123,8 +125,13 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
         Some(services) => services.entries()?,
         None => Vec::new(),
     };
+    let job_entries = match &jobs {
+        Some(jobs) => jobs.entries()?,
+        None => Vec::new(),
+    };
     // It is no mistake to stop a project whose services all have profiles that are not enabled.
-    if entries.is_empty() && !(notes.only_outline && services.is_some()) {
+    let may_be_empty = notes.only_outline && (services.is_some() || jobs.is_some());
+    if entries.is_empty() && job_entries.is_empty() && !may_be_empty {
         let at = services.map_or(root.at, |view| view.at());
         return Err(Fault::new(
             at,
@@ -135,8 +142,13 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
 
     let mut made = Vec::new();
     let mut published = BTreeMap::new();
-    for (key, view) in entries {
-        let service = service::service(key, &view, &mut tables)?;
+    let first_job = entries.len();
+    for (index, (key, view)) in entries.into_iter().chain(job_entries).enumerate() {
+        let service = if index < first_job {
+            service::service(key, &view, &mut tables)?
+        } else {
+            jobs::job(key, &view, &mut tables)?
+        };
         let short = &key.text;
         claim_ports(short, &service.spec.endpoint, &view, &mut published)?;
 

@@ -126,6 +126,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         gate,
         autoscale,
         schedule,
+        triggers: None,
         canary,
         spelling: String::new(),
         volumes,

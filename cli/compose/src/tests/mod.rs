@@ -3,6 +3,7 @@
 mod both_ways;
 mod errors;
 mod files;
+mod jobs;
 mod merging;
 mod stack;
 mod unattended;

@@ -88,9 +88,9 @@ impl ConfigArgs {
                 ..request
             })?;
             let services = project::select(&project, &self.names, true)?;
-            document.retain("services", |name| {
-                services.iter().any(|one| one.name == name)
-            });
+            for section in ["services", "jobs"] {
+                document.retain(section, |name| services.iter().any(|one| one.name == name));
+            }
             if self.networks {
                 document.retain("networks", |key| {
                     project.networks_of(&services).any(|one| one.key == key)

@@ -21,6 +21,10 @@ pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invoca
     let name = &args.service_and_command[..1];
     let (project, uploads) = super::images::load_to_run(source, name, invocation)?;
     let needed = project::select(&project, name, !args.no_deps)?;
+    let allowed = project::select(&project, name, false)?[0]
+        .spec
+        .check_manual_run();
+    allowed.map_err(|error| Failure::of(&error))?;
     let mounts = args.mounts(&invocation.caller)?;
     let change = args.change()?;
     let engine = invocation.engine()?;

@@ -113,6 +113,14 @@ pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocati
     let (mut project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;
     project.commit = invocation.caller.commit(&project.directory);
     let services = project::select(&project, &args.services, !args.no_deps)?;
+    let is_named_job = |service: &&&Service| {
+        service.spec.triggers.is_some() && args.services.contains(&service.name)
+    };
+    if let Some(Service { name, .. }) = services.iter().find(is_named_job) {
+        return Err(Failure::new(format!(
+            "{name} is a job, which `up` doesn't start; use `minictl compose run {name}`"
+        )));
+    }
     for (option, names) in [
         ("--exit-code-from", args.exit_code_from.as_slice()),
         ("--attach", &args.attach),

@@ -124,6 +124,7 @@ pub(crate) fn replicas(view: &ServiceView, service: &Service) -> String {
             let left = due_at - Timestamp::from(SystemTime::now());
             vec![format!("next run in {}", rough(left))]
         }
+        _ if service.spec.triggers.is_some() => vec!["manual".to_owned()],
         Some(ServiceMode::ReplicatedJob(job)) => vec![completed(job.completions)],
         Some(ServiceMode::GlobalJob(_)) => vec![completed(view.wanted)],
         _ if view.completed > 0 && view.running == 0 => vec![completed(view.wanted)],

@@ -518,16 +518,14 @@ fn autoscaling(
 }
 
 fn schedule(spec: &ServiceSpec) -> Result<(), ValidationError> {
-    if spec.schedule.is_empty() {
-        return Ok(());
-    }
-    if !spec.is_job() {
+    if spec.is_triggered() && !spec.is_job() {
         return Err(ValidationError::ScheduleNeedsJob);
     }
-    Schedule::parse(&spec.schedule)
-        .map(drop)
-        .map_err(|error| ValidationError::InvalidSchedule {
-            schedule: spec.schedule.clone(),
+    for schedule in spec.schedules() {
+        Schedule::parse(&schedule.cron).map_err(|error| ValidationError::InvalidSchedule {
+            schedule: schedule.cron,
             error,
-        })
+        })?;
+    }
+    Ok(())
 }

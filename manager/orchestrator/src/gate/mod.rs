@@ -274,9 +274,9 @@ fn wants_tasks(service: &Service) -> bool {
     match &service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => mode.replicas > 0,
         Some(ServiceMode::ReplicatedJob(mode)) => {
-            mode.completions > 0 && service.spec.schedule.is_empty()
+            mode.completions > 0 && !service.spec.is_triggered()
         }
-        Some(ServiceMode::GlobalJob(_)) => service.spec.schedule.is_empty(),
+        Some(ServiceMode::GlobalJob(_)) => !service.spec.is_triggered(),
         Some(ServiceMode::Global(_)) => true,
         None => false,
     }

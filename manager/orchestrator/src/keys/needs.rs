@@ -190,6 +190,7 @@ impl RequiredAllowances<'_> {
             gate: _,
             autoscale: _,
             schedule: _,
+            triggers: _,
             canary: _,
         } = spec;
         let TaskSpec {

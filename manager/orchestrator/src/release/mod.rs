@@ -42,7 +42,7 @@ pub struct Effect {
 /// Whether a service of the application waits for this one to complete, as for a migration.
 pub fn is_awaited(service: &ServiceSpec, application: &[&ServiceSpec]) -> bool {
     let mut dependencies = application.iter().flat_map(|other| &other.depends_on);
-    service.schedule.is_empty()
+    !service.is_triggered()
         && dependencies.any(|on| {
             on.service == service.name
                 && on.condition() == DependencyCondition::CompletedSuccessfully

@@ -119,7 +119,7 @@ fn create(
         stack_id: stack_id.to_owned(),
         ..Service::default()
     };
-    service.job_iteration = u64::from(service.spec.is_job() && service.spec.schedule.is_empty());
+    service.job_iteration = u64::from(service.spec.is_job() && !service.spec.is_triggered());
     begin_release(&mut service);
     AppliedSpec {
         changes: vec![
@@ -214,7 +214,7 @@ fn update(
 fn has_failed_tasks(view: &View, service: &Service, now: Timestamp) -> bool {
     let slots = Slots::of(view, &service.id);
     let mut newest = slots.iter().filter_map(|slot| SlotTasks::of(slot).newest);
-    service.spec.schedule.is_empty()
+    !service.spec.is_triggered()
         && newest.any(|task| {
             task.revision == service.revision && restart::is_retried(task, u64::MAX, now)
         })
@@ -317,17 +317,19 @@ fn revise(view: &View, known: &Service, service: &mut Service, now: Timestamp) -
 
 /// Whether a changed job runs again.
 fn run_again(known: &Service, service: &mut Service, revises: bool) -> bool {
-    let is_once = service.spec.is_job() && service.spec.schedule.is_empty();
-    let was_once = known.spec.is_job() && known.spec.schedule.is_empty();
+    let is_once = service.spec.is_job() && !service.spec.is_triggered();
+    let was_once = known.spec.is_job() && !known.spec.is_triggered();
     let is_forced = service.spec.is_job() && service.spec.task.force > known.spec.task.force;
     let runs =
         is_forced || (is_once && (revises || !was_once || service.spec.mode != known.spec.mode));
     if runs {
         service.job_iteration += 1;
     }
-    if service.spec.schedule != known.spec.schedule || service.spec.is_job() != known.spec.is_job()
+    if service.spec.schedules() != known.spec.schedules()
+        || service.spec.is_job() != known.spec.is_job()
     {
         service.next_run = None;
+        service.queued_runs = 0;
     }
     runs
 }

@@ -34,6 +34,7 @@ pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
         gate,
         autoscale,
         schedule,
+        triggers,
         canary,
         spelling: _,
         volumes,
@@ -56,6 +57,7 @@ pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
     lines.differs("gate", old.gate != *gate);
     lines.differs("autoscale", old.autoscale != *autoscale);
     lines.value("schedule", &old.schedule, schedule);
+    lines.differs("triggers", old.triggers != *triggers);
     lines.differs("replication or backups", old.volumes != *volumes);
     lines.0
 }

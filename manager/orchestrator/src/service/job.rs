@@ -194,10 +194,10 @@ fn end_waiting<'a>(draft: &mut Draft<'a, '_>, slot: &[&'a Task]) {
 /// Stops tasks of earlier runs. Returns whether there were any.
 fn end_earlier_runs<'a>(draft: &mut Draft<'a, '_>, slot: &[&'a Task], run: u64) -> bool {
     // A scheduled job keeps them as its history.
-    let desired = if draft.service.spec.schedule.is_empty() {
-        TaskState::Remove
-    } else {
+    let desired = if draft.service.spec.is_triggered() {
         TaskState::Shutdown
+    } else {
+        TaskState::Remove
     };
 
     let earlier = slot

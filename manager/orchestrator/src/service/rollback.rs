@@ -155,7 +155,7 @@ fn return_to(
     service.waiting = None;
     if service.spec.is_job() {
         service.rollout = None;
-        service.job_iteration += u64::from(service.spec.schedule.is_empty());
+        service.job_iteration += u64::from(!service.spec.is_triggered());
     } else {
         service.rollout = Some(Rollout {
             state: RolloutState::RollingBack.into(),

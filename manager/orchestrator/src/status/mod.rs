@@ -112,7 +112,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         .collect();
 
     let meant = newest_tasks.iter().filter(|task| task.is_wanted()).count() as u64;
-    status.failed = has_stopped(service) || (!is_scheduled(service) && !given_up.is_empty());
+    status.failed = has_stopped(service) || (!service.spec.is_triggered() && !given_up.is_empty());
     let data_waits = data_waits(view, service, &remaining_slots, &status);
     status.failing |= !data_waits.is_empty();
     let unreachable = unreachable(view, service, &serving);
@@ -128,7 +128,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         && service.error.is_empty()
         && match is_job {
             // A scheduled job is fine while it waits for its next run.
-            true if is_scheduled(service) => true,
+            true if service.spec.is_triggered() => true,
             true => completed >= status.wanted,
             false => {
                 let healthy = newest_tasks
@@ -145,12 +145,14 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
     status.reasons.splice(0..0, obstacles(data_waits));
     status.reasons.extend(obstacles(unreachable));
     // A scheduled job will run again.
-    let given_up = given_up.into_iter().filter(|_| !is_scheduled(service));
+    let given_up = given_up
+        .into_iter()
+        .filter(|_| !service.spec.is_triggered());
     for reason in given_up.collect::<BTreeSet<_>>() {
         status.reasons.push(ReasonKind::GivenUp.with(reason));
     }
 
-    if is_scheduled(service)
+    if service.spec.is_triggered()
         && completed < status.wanted
         && let Some(why) = runs::problem(service, &tasks, now)
     {
@@ -224,7 +226,7 @@ fn data_waits(
         ))
     };
 
-    let is_due = is_scheduled(service) || status.completed < status.wanted;
+    let is_due = service.spec.is_triggered() || status.completed < status.wanted;
     let of_job = is_due
         .then(|| data::global_job_wait(view, service))
         .flatten();
@@ -365,7 +367,7 @@ fn is_failing(
         }
     };
 
-    !is_scheduled(service) && !service.removing && tasks.iter().any(keeps_failing)
+    !service.spec.is_triggered() && !service.removing && tasks.iter().any(keeps_failing)
 }
 
 /// Whether the claims of a slot have just changed, as they do when it gets another node. Its task
@@ -380,10 +382,6 @@ fn runs(view: &View, task: &Task) -> bool {
     task.status.state() == TaskState::Running
         && task.draining_since.is_none()
         && slots::may_live(view, task)
-}
-
-fn is_scheduled(service: &Service) -> bool {
-    !service.spec.schedule.is_empty()
 }
 
 fn moves(service: &Service) -> bool {

@@ -118,6 +118,9 @@ async fn create(
                 "service `{name}` is being removed"
             )));
         }
+        let allowed = origin.spec.check_manual_run();
+        allowed.map_err(|error| Status::failed_precondition(error.to_string()))?;
+
         let spec = one_off::spec(origin, command.clone(), suffix);
         if let Some(id) = key_id {
             let key = handlers::keys::valid(view, id)?;

@@ -29,11 +29,13 @@ services:
     secrets: [api_key]
     depends_on: {db: {condition: service_healthy}}
     x-https: {host: '${SITE:-shop.localhost}', port: 80}
+jobs:
   report:
-    <<: *base
+    image: $IMAGE
     command: /app/report
-    x-schedule: "CRON_TZ=Europe/Berlin 0 4 * * *"
-    deploy: {mode: replicated-job}
+    environment: {PGHOST: db, PGUSER: postgres}
+    volumes: ['$PROGRAMS', './app:/app:ro']
+    triggers: {schedule: [{cron: '0 4 * * *', timezone: Europe/Berlin}]}
 volumes: {pgdata: *backups, uploads: *backups}
 secrets:
   api_key: {file: ./api_key}

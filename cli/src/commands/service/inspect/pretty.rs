@@ -141,7 +141,9 @@ fn waiting(page: &mut Page, service: &Service) {
         page.line("Waits for", &wait.message);
         page.under("Until", &moment_of(wait.deadline));
     }
-    page.line("Schedule", &spec.schedule);
+    for schedule in spec.schedules() {
+        page.line("Schedule", &schedule.to_string());
+    }
     page.under("Next run", &moment_of(service.next_run));
 }
 

@@ -62,7 +62,22 @@ pub(super) fn extra(spec: &ServiceSpec) -> Value {
             "Cooldown": of.cooldown_ms * NANOS,
         })),
         "Schedule": spec.schedule,
+        "Triggers": spec.triggers.as_ref().map(triggers),
         "VolumePolicies": spec.volumes.iter().map(volume_policy).collect::<Vec<_>>(),
+    })
+}
+
+fn triggers(of: &model::Triggers) -> Value {
+    let schedule = |of: &model::JobSchedule| {
+        json!({
+            "Cron": of.cron,
+            "Concurrency": if of.queues { "queue" } else { "forbid" },
+            "MissedFires": if of.skips_missed { "skip" } else { "one" },
+        })
+    };
+    json!({
+        "Manual": of.manual,
+        "Schedules": of.schedules.iter().map(schedule).collect::<Vec<_>>(),
     })
 }
 

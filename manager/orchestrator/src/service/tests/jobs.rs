@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use model::{
-    Availability, GlobalJob, NodeState, ReplicatedJob, ServiceMode, ServiceSpec, Task, TaskState,
+    Availability, GlobalJob, JobSchedule, NodeState, ReplicatedJob, ServiceMode, ServiceSpec, Task,
+    TaskState, Triggers,
 };
 use spec::Timestamp;
 
@@ -263,6 +264,85 @@ fn missed_runs_are_made_up_for_once() {
     world.now += Duration::from_hours(10);
     world.run();
     assert_eq!(run_of(&world, &id), 1);
+}
+
+fn triggered(image: &str, schedules: &[JobSchedule]) -> ServiceSpec {
+    ServiceSpec {
+        triggers: Some(Triggers {
+            manual: true,
+            schedules: schedules.to_vec(),
+        }),
+        ..job(image, 1, 0)
+    }
+}
+
+fn at(cron: &str) -> JobSchedule {
+    JobSchedule {
+        cron: cron.to_owned(),
+        ..JobSchedule::default()
+    }
+}
+
+#[test]
+fn a_manual_job_is_started_by_no_deployment() {
+    let mut world = World::new(1);
+    let id = world.up(triggered(DONE, &[]));
+    world.run();
+    world.up(triggered("v2", &[]));
+    world.pass(Duration::from_hours(1));
+    assert!(world.tasks(&id).is_empty());
+}
+
+#[test]
+fn schedules_add_up_and_share_a_run_at_the_same_time() {
+    let mut world = World::new(1);
+    let schedules = [
+        at("0 * * * *"),
+        at("0 2 * * *"),
+        // 00:30 in UTC.
+        at("CRON_TZ=Asia/Kolkata 0 6 * * *"),
+    ];
+    let id = world.up(triggered(DONE, &schedules));
+    world.pass(Duration::from_hours(2));
+    assert_eq!(run_of(&world, &id), 3);
+}
+
+#[test]
+fn queued_runs_follow_the_one_in_progress_up_to_a_limit() {
+    for (hours, runs) in [(2, 3), (30, 11)] {
+        let mut world = World::new(1);
+        let schedule = JobSchedule {
+            queues: true,
+            ..at("0 * * * *")
+        };
+        let id = world.up(triggered("v1", &[schedule]));
+        world.pass(Duration::from_mins(45) + Duration::from_hours(hours));
+        assert_eq!(run_of(&world, &id), 1);
+
+        while let [task] = &in_state(&world, &id, TaskState::Running)[..] {
+            world.report(&task.id, TaskState::Complete);
+            world.pass(Duration::from_secs(1));
+        }
+        assert_eq!(run_of(&world, &id), runs);
+    }
+}
+
+#[test]
+fn missed_runs_can_be_skipped() {
+    // The first run is due after 2600 s.
+    for (outage_secs, runs) in [(2630, 1), (2700, 0), (36_000, 0), (38_610, 1)] {
+        let mut world = World::new(1);
+        let schedule = JobSchedule {
+            skips_missed: true,
+            ..at("0 * * * *")
+        };
+        let id = world.up(triggered(DONE, &[schedule]));
+        world.run();
+        world.now += Duration::from_secs(outage_secs);
+        world.run();
+        assert_eq!(run_of(&world, &id), runs, "{outage_secs}");
+        assert!(world.service(&id).next_run > Some(world.now));
+    }
 }
 
 #[test]
