@@ -100,7 +100,7 @@ test-packages: build-packages
 # What the tests beyond `make test` share. The few that need more get it when they first run, except those of the
 # ingress, which have no network.
 fixtures: test-packages basics
-	@{ tests/images/build && tests/setup/newest oauth2-proxy && tests/setup/delivery; } >/dev/null
+	@{ tests/images/build && tests/setup/newest oauth2-proxy && tests/setup/delivery && tests/setup/compose-schema; } >/dev/null
 
 ci-fixtures: fixtures
 	@{ tests/setup/browser && tests/setup/databases && tests/setup/server && vagrant/image/build; } >/dev/null

@@ -95,6 +95,9 @@ into_message!(
 /// The default directory for the state of running containers, and for the socket of `minid`.
 pub const RUN_ROOT: &str = "/run/mini";
 
+/// The source of a bind mount that means the socket of Docker's API, wherever the host serves it.
+pub const API_SOCKET: &str = "/run/mini/docker.sock";
+
 /// The directory in an image that has the files of a project, which the image carries to nodes.
 pub const PROJECT_FILES_DIRECTORY: &str = "files";
 

@@ -17,6 +17,12 @@ pub(super) fn long(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
         return Err(Fault::new(node.at, path, why));
     };
     for (index, item) in items.iter_mut().enumerate() {
+        if let Some(options) = item.as_map_mut().and_then(|mount| mount.get_mut("volume"))
+            && let Some(options) = options.as_map_mut()
+        {
+            let path = path.index(index).key("volume").key("labels");
+            super::each(options, "labels", &path, super::pairs)?;
+        }
         let Some(text) = item.as_final_text(notes) else {
             continue;
         };

@@ -26,7 +26,7 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
     })?;
     mounts.extend(fields.or_default("tmpfs", tmpfs)?);
     let log = fields.or_default("logging", logging)?;
-    Ok(ContainerSpec {
+    let mut container = ContainerSpec {
         entrypoint: fields.maybe("entrypoint", words)?,
         command: fields.maybe("command", words)?,
         env: fields.or_default("environment", environment)?,
@@ -77,7 +77,9 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
         memory_swap_bytes: 0,
         // Compose files have no credentials.
         registry_auth: None,
-    })
+    };
+    super::api_socket::provide(fields, tables, &mut container)?;
+    Ok(container)
 }
 
 /// A command line, or its words. No words at all are none, not the image's.

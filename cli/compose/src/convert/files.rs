@@ -155,6 +155,25 @@ impl<'a> Files<'a> {
         }
     }
 
+    /// Adds an object that no file defines, and returns its full name.
+    pub(super) fn generate(
+        &mut self,
+        view: &View<'_>,
+        short: &str,
+        text: String,
+    ) -> Result<String> {
+        // No name in a file can have a space, so this one hides none.
+        let key = format!("generated {short}");
+        let definition = Definition {
+            name: Some(full(self.stack, short)),
+            labels: StackSpec::labels(self.stack),
+            content: Content::Text(Bytes::from(text)),
+            refused: None,
+        };
+        self.known.insert(key.clone(), definition);
+        self.full_name(view, &key)
+    }
+
     /// Where a build finds the secret that `source` names.
     pub(super) fn for_build(&self, source: &View<'_>) -> Result<BuildSecret> {
         match &self.definition(source, source.text()?)?.content {
@@ -340,7 +359,11 @@ fn definition(kind: Kind, view: &View<'_>, stack: &str) -> Result<Definition> {
     let refused = unable
         .into_iter()
         .find_map(|(key, why)| Some((fields.get(key)?.location(), why)));
-    fields.get("driver_opts");
+    if refused.is_some() {
+        fields.get("driver_opts");
+    } else {
+        fields.unsupported(&[("driver_opts", "has no effect without a `driver`")]);
+    }
     fields.finish()?;
     let [file, variable, text] = &sources;
     let given = sources.iter().flatten().count() + usize::from(external);

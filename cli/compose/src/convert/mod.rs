@@ -1,5 +1,6 @@
 //! Converts a merged document to a stack spec, or to a project of one host.
 
+mod api_socket;
 mod build;
 mod container;
 mod depends;

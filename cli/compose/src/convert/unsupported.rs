@@ -18,7 +18,6 @@ pub(super) fn service(fields: &Fields<'_>) -> Result<()> {
         ("models", "models are not supported"),
         ("pull_refresh_after", "see `pull_policy`"),
         ("storage_opt", "storage limits are not supported"),
-        ("use_api_socket", "the API socket is not supported"),
     ]);
     if fields.view.on_host() {
         Ok(())

@@ -155,6 +155,40 @@ fn the_server_of_minid_ends_with_it() {
 }
 
 #[test]
+fn use_api_socket_mounts_the_socket_that_is_served() {
+    let mut host = tests::host!();
+    let busybox = host.busybox();
+    let file = format!(
+        r#"services:
+  ci:
+    image: {busybox}
+    network_mode: none
+    use_api_socket: true
+    command: sh -c 'stat -c %i $${{DOCKER_HOST#unix://}}; cat $$DOCKER_CONFIG/config.json'"#
+    );
+    let file = host.write_file("ci/compose.yaml", file);
+    let logins = r#"{"auths":{"example.org":{"auth":"YTpi"}}}"#;
+    host.write_file("logins/config.json", logins);
+    host.set_env("DOCKER_CONFIG", host.path("logins").display().to_string());
+    let compose = |verb: &str| host.minictl(format!("compose -f {} {verb}", file.display()));
+    compose("run --rm -T ci").refused(1, &["mini-docker.socket"]);
+
+    let path = host.path("minid-docker.sock");
+    let mut minid = host.command(binary("minid"));
+    minid.arg("--docker-socket").arg(&path);
+    let minid = Running::start(minid);
+    eventually("the socket listens", || UnixStream::connect(&path).ok());
+
+    let inode = std::os::unix::fs::MetadataExt::ino(&path.metadata().unwrap());
+    compose("run --rm -T ci")
+        .ok()
+        .prints(&format!("{inode}\n{logins}"));
+    compose("down").ok();
+    minid.kill9();
+    eventually("the socket is removed", || (!path.exists()).then_some(()));
+}
+
+#[test]
 fn an_ordinary_user_serves_their_own_containers() {
     let mut host = tests::host!();
     let busybox = host.busybox();

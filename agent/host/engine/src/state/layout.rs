@@ -37,6 +37,13 @@ impl Layout {
         }
     }
 
+    /// The places of the socket of Docker's API: the link that `minid` makes, and the usual path.
+    pub(crate) fn api_sockets(&self) -> [PathBuf; 2] {
+        const NAME: &str = "docker.sock";
+        // By default the run root is in /run, or without root in $XDG_RUNTIME_DIR.
+        [self.run.join(NAME), self.run.with_file_name(NAME)]
+    }
+
     /// Directories that `open` creates. Only root may enter them.
     pub(crate) fn directories(&self) -> [PathBuf; 5] {
         [

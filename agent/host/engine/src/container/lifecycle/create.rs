@@ -323,6 +323,12 @@ fn mounts(
 
 fn mount(base: &Base, requested: &MountSpec, id: &str, reserved: &mut Vec<Lock>) -> Result<Mount> {
     let kind = match &requested.source {
+        MountSource::Bind { source, .. } if source == Path::new(spec::API_SOCKET) => {
+            MountKind::Bind {
+                source: api_socket(base)?,
+                recursive: false,
+            }
+        }
         MountSource::Bind {
             source,
             create,
@@ -370,6 +376,16 @@ fn mount(base: &Base, requested: &MountSpec, id: &str, reserved: &mut Vec<Lock>)
             .propagation
             .clone()
             .unwrap_or_else(|| "rprivate".to_owned()),
+    })
+}
+
+/// Finds the socket of Docker's API: that of `minid`, or else that of `mini-docker.socket`.
+fn api_socket(base: &Base) -> Result<PathBuf> {
+    let mut places = base.layout.api_sockets().into_iter();
+    let found = places.find_map(|path| path.canonicalize().ok());
+    found.ok_or_else(|| {
+        let why = "`use_api_socket` needs Docker's API, which this host doesn't serve; run `systemctl enable --now mini-docker.socket`, or set `docker-socket` in minid.toml";
+        Error::Invalid(why.to_owned())
     })
 }
 
