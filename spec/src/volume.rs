@@ -35,6 +35,10 @@ pub const TARGET_LABEL: &str = "mini.volume.target";
 /// up. Its value is the path on the host. It only counts together with the options for that path.
 pub const DIRECTORY_LABEL: &str = "mini.volume.directory";
 
+/// The label of a stack's volume that began as a folder or a file of its project. Its value is the
+/// path on the host. The label stays when a move takes the files out of that folder.
+pub const FOLDER_LABEL: &str = "mini.volume.folder";
+
 /// The name under which a host lists its replica of a volume among the snapshots.
 pub const REPLICA: &str = "replica";
 

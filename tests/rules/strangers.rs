@@ -32,7 +32,7 @@ const OPENS_BY_PATH: [&str; 8] = [
 ];
 
 /// The files in [`SERVES_OTHERS`] that may open by path, each with the number of its calls.
-const EXCEPTIONS: [(&str, usize); 12] = [
+const EXCEPTIONS: [(&str, usize); 13] = [
     // The top directory, below which everything else is opened.
     ("agent/host/backup/src/directory.rs", 1),
     ("agent/host/mirror/src/compare.rs", 1),
@@ -41,6 +41,7 @@ const EXCEPTIONS: [(&str, usize); 12] = [
     ("cli/compose/src/file_system.rs", 1),
     ("cli/remote/src/caller.rs", 3),
     ("cli/remote/src/inputs.rs", 1),
+    ("cli/src/commands/stack/files/folders.rs", 1),
     // Entries of a private copy, whose listing is checked to lead through no link.
     ("cli/remote/src/link.rs", 1),
     ("cli/remote/src/tree.rs", 2),

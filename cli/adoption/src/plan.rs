@@ -337,6 +337,7 @@ mod tests {
     fn of_files(target: &str, subpath: Option<&str>) -> MountSpec {
         MountSpec {
             files: Some(ProjectFiles {
+                folder: None,
                 path: "./data".to_owned(),
                 subpath: subpath.map(str::to_owned),
                 content: None,

@@ -53,7 +53,7 @@ pub use cluster::{
 pub use config::{Config, ConfigSpec};
 pub use container::{
     CommandLine, ContainerError, ContainerSpec, FileError, FileKind, FileReference, FilesContent,
-    HealthCheck, MountKind, MountSpec, MountedFile, ProjectFiles, RegistryAuth,
+    Folder, HealthCheck, MountKind, MountSpec, MountedFile, ProjectFiles, RegistryAuth,
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointRole, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,

@@ -264,10 +264,10 @@ services:
         "node1",
         r#"
         echo good >page
-        prints "./one doesn't exist" with_stderr minictl up -d --profile one
+        prints "./one doesn't exist" with_stderr minictl stack up --profile one
         eventually prints shop_files.one minictl volume ls --cluster
-        minictl up -d --profile two
-        echo bad >page; minictl up -d; minictl service approve shop_web
+        minictl stack up --profile two
+        echo bad >page; minictl stack up; minictl service approve shop_web
         minictl compose rollback
         for index in 1 2; do prints good minictl compose exec --index $index web cat /page; done"#,
     );

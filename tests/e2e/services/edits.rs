@@ -139,11 +139,11 @@ fn data_leaves_the_folder_of_the_code_as_the_refusal_says() {
         &cluster,
         r#"
         mkdir -p app/storage; old=./app:/app:ro,./app/storage:/app/storage; new=./app:/app:ro,./storage:/app/storage
-        web $old; minictl up -d; on 'echo row >/app/storage/rows'
+        web $old; minictl stack up; on 'echo row >/app/storage/rows'
         eventually prints shop_files.app minictl volume ls --cluster
-        web $new; refuses 'mount both' minictl up -d
-        web $old,./storage:/next; minictl up -d; on 'cp -a /app/storage/. /next'
-        web $new; eventually minictl up -d; prints row all /app/storage/rows
+        web $new; refuses 'mount both' minictl stack up
+        web $old,./storage:/next; minictl stack up; on 'cp -a /app/storage/. /next'
+        web $new; eventually minictl stack up; prints row all /app/storage/rows
 
         named() { web $1:/data; echo "volumes: {$1: }" >>compose.yaml; }
         named rows; minictl stack up db; eventually prints db_rows minictl volume ls --cluster; minictl stack down db

@@ -239,6 +239,7 @@ pub use sites::{Sites, site_subject};
 pub use state::private::private_directory;
 pub use volume::changes::{TreeChanges, changed_since};
 pub use volume::draft::VolumeDraft;
+pub use volume::folder::Folder;
 pub use volume::operations::{disk_fault, named_volumes, needed_volumes};
 pub use volume::writers::ActiveWriter;
 pub use volume::{Volume, Volumes, size as size_of_tree};

@@ -154,6 +154,9 @@ pub(crate) struct RmSnapshotArgs {
 /// The volume is copied while its tasks run. Then they stop, the last changes are sent, and they
 /// start on the new node. Other volumes of these tasks go too. If the tasks don't start there,
 /// everything moves back. Interrupting this command doesn't end the move; `volume cancel` does.
+///
+/// A folder of a project, such as ./data, becomes an ordinary volume. On a single server, or if you
+/// name its own node, that is all that happens.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl volume move shop_pgdata node3")]
 pub(crate) struct MoveArgs {

@@ -175,6 +175,7 @@ impl Frontend for Command<'_> {
             running,
             is_plan: matches!(transfer, Transfer::Plan),
             data,
+            uses_folders: true,
         };
 
         let mut spec = stack.spec.clone();

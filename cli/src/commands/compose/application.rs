@@ -133,6 +133,7 @@ pub(super) fn refuse_data_of_stack(
     let local = invocation.engine_without_heal()?.volumes().list()?;
     for volume in &local {
         if writes_to_files
+            && volume.folder.is_none()
             && volume.labels.get(STACK_LABEL) == Some(name)
             && let Some(path) = volume.labels.get(ProjectFiles::PATH_LABEL)
         {
@@ -141,7 +142,12 @@ pub(super) fn refuse_data_of_stack(
     }
 
     for volume in volumes_of_stack(name, invocation)? {
-        if writes_to_files && let Some(path) = &volume.project_path {
+        // A project sees a folder of its own host.
+        let is_folder_here = volume.is_folder && local.iter().any(|here| here.name == volume.name);
+        if writes_to_files
+            && !is_folder_here
+            && let Some(path) = &volume.project_path
+        {
             return in_volume(path, &volume.name);
         }
 

@@ -94,7 +94,7 @@ pub(super) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
             stuck.push(volume.name);
         } else if volume.node_id == node.id {
             warn(&format!(
-                "volume {} stays on {name}; `minictl volume move` takes it elsewhere",
+                "volume {0} stays on {name}; `minictl volume move {0}` takes it elsewhere",
                 volume.name
             ));
         } else if volume

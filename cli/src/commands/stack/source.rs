@@ -77,6 +77,8 @@ pub(crate) struct Selection<'a> {
     pub(crate) no_deps: bool,
     /// Whether the folders are sent that were too large for `compose adopt`.
     pub(crate) sends_adopted: bool,
+    /// Whether a single server mounts the folders of the project themselves.
+    pub(crate) uses_folders: bool,
 }
 
 impl Selection<'_> {
@@ -231,6 +233,7 @@ impl DeployOptions {
             } else {
                 DataFiles::Changed
             },
+            uses_folders: selection.uses_folders,
         };
         sender.send(&mut spec, files)?;
         Ok(spec)

@@ -14,7 +14,7 @@ use spec::volume::{VolumeOptions, VolumeSpec};
 
 pub use config::ContainerError;
 pub use file::{FileError, FileKind, MountedFile};
-pub use project_files::{FilesContent, ProjectFiles};
+pub use project_files::{FilesContent, Folder, ProjectFiles};
 
 /// A container. Fields that are empty or 0 use the default of the image or the engine.
 #[derive(Clone, PartialEq, prost::Message)]

@@ -8,6 +8,10 @@ use spec::merge::FilesVersion;
 ///
 /// What is only read is a mount of the kind [`Files`](super::MountKind::Files). What a service can
 /// write to is a volume, which starts with these files and gets their later changes.
+///
+/// On a single server, the project's own [`Folder`] takes the place of the copy and of the volume's
+/// files. The volume has its usual name all the same, so that every version of the stack finds the
+/// data, also after it has left the folder.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct ProjectFiles {
     /// The path from the directory of the project, for people: `./html`.
@@ -19,6 +23,20 @@ pub struct ProjectFiles {
     /// The content; `None` if the project has nothing at this path.
     #[prost(message, optional, tag = "3")]
     pub content: Option<FilesContent>,
+    /// Set if one node has the files themselves.
+    #[prost(message, optional, tag = "80")]
+    pub folder: Option<Folder>,
+}
+
+/// A directory or a single file of a project, on the node where `up` was typed.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct Folder {
+    /// The node.
+    #[prost(string, tag = "1")]
+    pub node_id: String,
+    /// The absolute path on that node.
+    #[prost(string, tag = "2")]
+    pub path: String,
 }
 
 /// One version of a file or directory of a project.
@@ -49,6 +67,12 @@ impl ProjectFiles {
     /// The label of a volume that has the name of the single file for which it was created. A later
     /// checkout may not have that file.
     pub const FILE_LABEL: &str = "mini.files.file";
+
+    /// Returns the path of its [`Folder`], if that is on this node.
+    pub fn folder_on(&self, node_id: &str) -> Option<&str> {
+        let folder = self.folder.as_ref()?;
+        (folder.node_id == node_id).then_some(&*folder.path)
+    }
 
     /// Returns the labels of a volume that starts with these files.
     pub fn volume_labels(&self) -> impl Iterator<Item = (String, String)> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use spec::Timestamp;
-use spec::volume::DIRECTORY_LABEL;
+use spec::volume::{DIRECTORY_LABEL, FOLDER_LABEL};
 
 use super::backups::BackupHistory;
 use super::lineage::{StoredLineage, StoredMark};
@@ -147,6 +147,9 @@ pub struct LocalCopies {
     /// The record of what was done to the live volume.
     #[prost(message, optional, tag = "40")]
     pub provenance: Option<StoredProvenance>,
+    /// Whether the files of the live volume are still in the [folder](Volume::folder) of a project.
+    #[prost(bool, tag = "80")]
+    pub is_folder: bool,
 }
 
 impl LocalCopies {
@@ -249,6 +252,17 @@ impl Volume {
             .get(DIRECTORY_LABEL)
             .filter(|_| self.has_options);
         path.map(String::as_str)
+    }
+
+    /// Returns the path of the project's folder in which it began, if any.
+    pub fn first_folder(&self) -> Option<&str> {
+        self.labels.get(FOLDER_LABEL).map(String::as_str)
+    }
+
+    /// Returns the path of the project's folder that has its files, until a move takes them out.
+    pub fn folder(&self) -> Option<&str> {
+        let holding = self.on(&self.node_id)?;
+        self.first_folder().filter(|_| holding.is_folder)
     }
 
     /// Returns its name and its [directory](Self::directory), which are what slots claim.

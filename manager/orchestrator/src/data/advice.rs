@@ -71,7 +71,11 @@ pub(super) fn with_data(view: &View, volume: &Volume, slot: &str) -> Option<Stri
     let can_move = volume.directory().is_none();
     let mut holdings = volume.holdings.iter();
     let has_replica = holdings.any(|holding| volume.replica_time(&holding.node_id).is_some());
-    Some(if !is_lost && can_move {
+    Some(if let Some(path) = volume.folder().filter(|_| !is_lost) {
+        format!(
+            "let that node run it again, or turn {path} into a volume and take it elsewhere with `minictl volume move {name}`"
+        )
+    } else if !is_lost && can_move {
         format!(
             "let that node run it again, or take it elsewhere with `minictl volume move {name} NODE`"
         )

@@ -183,6 +183,7 @@ pub(crate) fn renamed_volumes(view: &View, stack: &StackSpec) -> Vec<String> {
     let left = view.volumes().iter().filter(|volume| {
         volume.labels.get(STACK_LABEL) == Some(&stack.name)
             && !volume.labels.contains_key(spec::volume::TARGET_LABEL)
+            && volume.folder().is_none()
             && !sources.contains(&volume.name)
     });
     left.map(|old| {
@@ -290,7 +291,11 @@ fn separate_copies(
         let with_data = holders.iter().filter(|node| node.has_data(source));
         let mut names: Vec<String> = with_data.map(|node| node_name(view, &node.id)).collect();
         names.sort();
+        let mut requested = spec.task.container.mounts.iter();
+        let keeps_replicas = requested
+            .any(|own| own.source == *source && super::node_of_folder(view, own).is_some());
         if grows
+            && !keeps_replicas
             && view.nodes().len() > 1
             && of_second.contains(&mount)
             && !locator.is_shared(view, &spec.name, source)

@@ -53,8 +53,8 @@ pub(crate) use error::DataError;
 pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
 pub use location::{kept_by_drain, wait_of};
 pub use moves::{MoveError, SlotMove, move_slot};
-pub(crate) use project_files::check_renamed;
 pub use project_files::nodes_with_files;
+pub(crate) use project_files::{check_renamed, node_of_folder};
 pub(crate) use storage::sources;
 pub use storage::{has_unclaimed_volume, mounted_paths, new_sources, report};
 pub(crate) use users::{

@@ -1,5 +1,5 @@
 //! The volumes that start with files of a project. A service is refused if it would get a new
-//! one in place of its data.
+//! one in place of its data. A volume that is a folder of the project keeps its tasks on its node.
 
 use model::{
     MountKind, MountSpec, Node, ProjectFiles, STACK_LABEL, Service, ServiceSpec, StackSpec,
@@ -22,6 +22,35 @@ pub fn nodes_with_files<'a>(view: &'a View, stack: &str, volume: &str) -> Vec<&'
         .collect()
 }
 
+/// Returns the ID of the only node on which a mount shows its data, if that is or was a folder of
+/// the project. All tasks have shared the folder, so none may get a volume of its own elsewhere.
+pub(crate) fn node_of_folder<'a>(view: &'a View, mount: &'a MountSpec) -> Option<&'a str> {
+    let files = mount
+        .files
+        .as_ref()
+        .filter(|_| mount.kind() == MountKind::Volume)?;
+    let mut volumes = view.volumes_named(&mount.source).peekable();
+
+    let node_id = if volumes.peek().is_none() {
+        &files.folder.as_ref()?.node_id
+    } else {
+        let shared = volumes.find(|volume| {
+            let is_meant = files.folder.is_some() || volume.folder().is_some();
+            is_meant && volume.is_live_on(&volume.node_id)
+        });
+        &shared?.node_id
+    };
+    view.nodes().get(node_id).map(|node| node.id.as_str())
+}
+
+/// Whether a mount writes to a folder of its project, or will once a task starts.
+fn is_folder(view: &View, mount: &MountSpec) -> bool {
+    match view.volumes_named(&mount.source).next() {
+        Some(volume) => volume.folder().is_some(),
+        None => mount.files.iter().any(|files| files.folder.is_some()),
+    }
+}
+
 /// Refuses a service that would get a new copy of files in place of its data.
 pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), DataError> {
     let known = view.services().named(&spec.name);
@@ -34,7 +63,12 @@ pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), DataError> {
         if mount.kind() != MountKind::Volume || before.iter().any(|old| old.has_source_of(mount)) {
             continue;
         }
-        if let Some(old) = before.iter().find(|old| is_hidden_by(old, mount)) {
+        // Among folders of the host, the files mean just what they say, and nothing is copied.
+        let is_on_host = |old: &MountSpec| old.kind() == MountKind::Bind || is_folder(view, old);
+        let is_hidden = |old: &&MountSpec| {
+            is_hidden_by(old, mount) && !(is_on_host(old) && is_folder(view, mount))
+        };
+        if let Some(old) = before.iter().find(is_hidden) {
             return Err(DataError::ReplacesData {
                 data: super::Source(&old.source).to_string(),
                 target: mount.target.clone(),
@@ -82,6 +116,7 @@ pub(crate) fn check_renamed(
             && labels.contains_key(ProjectFiles::PATH_LABEL)
             && !labels.contains_key(ProjectFiles::FILE_LABEL)
             && !is_mounted(&volume.name)
+            && !(volume.folder().is_some() && new.folder.is_some())
     });
     match unmounted {
         Some(volume) => Err(DataError::UnmountedData {

@@ -505,6 +505,10 @@ impl RequiredAllowances<'_> {
             let image = repository(image);
             self.add_unless(self.stack.may_run(&image), "image", &image);
         }
+        if let Some(folder) = files.as_ref().and_then(|files| files.folder.as_ref()) {
+            let is_read_only = mount.kind() == MountKind::Files;
+            self.add(if is_read_only { "bind-ro" } else { "bind" }, &folder.path);
+        }
         if let Some(name) = directory_volume {
             self.add_unless(self.stack.has_directory_volume(name), "volume", name);
             // A restore writes to the path.

@@ -27,6 +27,7 @@ pub(super) const STATIC_FILTERS: &[&dyn Filter] = &[
     &EncryptionFilter,
     &AddressRangeFilter,
     &ExternalVolumeFilter,
+    &FolderFilter,
 ];
 
 /// Filters whose result changes with each placed task. A node that fails one of them fails it until
@@ -226,6 +227,32 @@ impl Filter for ExternalVolumeFilter {
     fn explain(&self, group: &Group, node: &NodeInfo) -> String {
         let name = ExternalVolumeFilter::missing(group, node).unwrap_or_default();
         format!("external volume `{name}` does not exist")
+    }
+}
+
+/// The node has the folders of a project that the tasks write to.
+struct FolderFilter;
+
+impl FolderFilter {
+    fn missing<'a>(group: &'a Group, node: &NodeInfo) -> Option<&'a str> {
+        // The target of a move is judged as if it had the volumes already.
+        let has = |name: &str, home: &str| {
+            let node = node.node.as_ref();
+            node.is_some_and(|node| node.id == home || node.has_data(name))
+        };
+        let (name, _) = group.folders.iter().find(|(name, home)| !has(name, home))?;
+        Some(name)
+    }
+}
+
+impl Filter for FolderFilter {
+    fn check(&self, group: &Group, node: &NodeInfo) -> bool {
+        FolderFilter::missing(group, node).is_none()
+    }
+
+    fn explain(&self, group: &Group, node: &NodeInfo) -> String {
+        let name = FolderFilter::missing(group, node).unwrap_or_default();
+        format!("its data is on another node; `minictl volume move {name}` takes it elsewhere")
     }
 }
 

@@ -31,6 +31,8 @@ pub(super) struct Group {
     pub(super) spread: Vec<Spread>,
     /// The volumes that their node must have.
     pub(super) external_volumes: Vec<String>,
+    /// The volumes that are or were folders of a project, each with the ID of its node.
+    pub(super) folders: Vec<(String, String)>,
     /// Whether a network of theirs is encrypted.
     pub(super) encrypted: bool,
     /// The ranges of their networks.
@@ -89,6 +91,7 @@ impl Group {
                 .filter(|mount| mount.external && !mount.source.contains("{{"))
                 .map(|mount| mount.source.clone())
                 .collect(),
+            folders: Vec::new(),
             encrypted: false,
             subnets: Vec::new(),
             is_complete: true,
@@ -98,6 +101,13 @@ impl Group {
     /// Returns the group of a revision, with what is known of its networks.
     pub(super) fn known(view: &View, revision: &Revision) -> Self {
         let mut group = Group::of(revision);
+        for mount in &revision.task.container.mounts {
+            if let Some(node_id) = crate::data::node_of_folder(view, mount) {
+                group
+                    .folders
+                    .push((mount.source.clone(), node_id.to_owned()));
+            }
+        }
         for name in allocator::attached_networks(&revision.task) {
             let network = allocator::find_network(view, name);
             group.encrypted |= network.is_some_and(|network| network.spec.encrypted);

@@ -6,6 +6,7 @@ use store::{Change, View};
 
 use super::approve::holding;
 use super::details;
+use super::folder_copies;
 use super::releases::{self, ReleaseContext};
 use super::revision;
 use super::rollback::unfinished;
@@ -92,6 +93,8 @@ pub(crate) fn apply_spec_on(
 /// Whether the tasks of a service already match a specification.
 pub(crate) fn matches_spec(view: &View, known: &Service, spec: &ServiceSpec) -> bool {
     let spec = carry_over(view, known, allocator::attach_ingress(view, spec.clone()));
+    let renewed = folder_copies::renewed(view, known, &spec);
+    let known = renewed.as_ref().map_or(known, |(service, _)| service);
     revision::is_same(&known.spec, &spec)
 }
 
@@ -142,6 +145,9 @@ fn update(
     begin_release: impl FnOnce(&mut Service),
 ) -> AppliedSpec {
     let spec = carry_over(view, known, spec);
+    let renewed = folder_copies::renewed(view, known, &spec);
+    let known = renewed.as_ref().map_or(known, |(service, _)| service);
+
     let differs = revision::compared(&known.spec) != revision::compared(&spec);
     let mut details = details::of_change(&known.spec, &spec);
     let mut service = known.clone();
@@ -198,7 +204,11 @@ fn update(
         changes.extend(renew_credentials(view, &mut service, &container));
         details.push("registry credentials: changed".to_owned());
     }
-    if service != *known {
+    if let Some((_, revision)) = &renewed {
+        changes.push(Change::update(revision.clone()));
+        details.push("files: copied for nodes that join later".to_owned());
+    }
+    if service != *known || renewed.is_some() {
         changes.push(Change::update(service.clone()));
     }
     AppliedSpec {

@@ -26,6 +26,7 @@ mod approve;
 mod dependencies;
 mod details;
 mod draft;
+mod folder_copies;
 mod global;
 mod job;
 pub(crate) mod listening;

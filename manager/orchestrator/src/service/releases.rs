@@ -90,6 +90,11 @@ pub(crate) fn unprotected_directories(
     for writer in release::writers_to_snapshot(spec, effect, application, has_data) {
         let protected = volumes::written_by(view, &data::with_spec(view, writer));
         for source in written_sources(writer) {
+            let unprotected = view
+                .volumes_named(&source)
+                .filter(|volume| protected.iter().all(|known| known.id != volume.id));
+            directories.extend(unprotected.filter_map(|volume| volume.folder().map(str::to_owned)));
+
             let path = Path::new(&source);
             let mut protected = protected.iter().filter_map(|volume| volume.directory());
             if path.is_absolute() && !protected.any(|directory| path.starts_with(directory)) {

@@ -203,7 +203,8 @@ pub(super) fn evacuation(
         return None;
     }
     let group = Group::around(view, volume);
-    if group.relocation(view).is_some() {
+    // People and other programs use a project's folder too, so only a person takes data out of it.
+    if group.relocation(view).is_some() || group.folders().next().is_some() {
         return None;
     }
     // Each attempt stops the tasks, so only a person begins another one.

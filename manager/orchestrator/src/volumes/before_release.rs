@@ -37,8 +37,15 @@ pub(crate) fn written_by<'a>(view: &'a View, service: &Service) -> Vec<&'a Volum
     }
 
     let stack = service.spec.labels.get(STACK_LABEL);
+    // A project's folder may be huge, or have the project itself, so it needs `x-backup` for that.
+    let is_wanted = |volume: &Volume| {
+        let mut policies = service.spec.volumes.iter();
+        volume.folder().is_none()
+            || policies.any(|policy| policy.source == volume.name && policy.backup.is_some())
+    };
     volumes.retain(|volume| {
         volume.is_live_on(&volume.node_id)
+            && is_wanted(volume)
             && !volume.is_stored_elsewhere()
             && foreign_writer(view, volume, stack).is_none()
     });

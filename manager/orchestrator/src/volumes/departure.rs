@@ -57,6 +57,11 @@ pub fn departure(view: &View, node: &Node, now: Timestamp) -> EvacuationPlan {
             )
         } else if volume.node_id != node.id || !has_followers(view, volume) {
             continue;
+        } else if let Some((own, path)) = Group::around(view, volume).folders().next() {
+            format!(
+                "its tasks write to {path}; `minictl volume move {}` turns that into a volume, and takes it elsewhere",
+                own.name
+            )
         } else if !volume.stay_reason.is_empty() {
             volume.stay_reason.clone()
         } else if let Err(why) = plan(

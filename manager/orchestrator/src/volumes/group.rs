@@ -211,6 +211,12 @@ impl<'a> Group<'a> {
         instants.all(|other| other == Some(first)).then_some(first)
     }
 
+    /// Returns its volumes that are folders of a project, each with its path.
+    pub(super) fn folders(&self) -> impl Iterator<Item = (&'a Volume, &'a str)> {
+        let volumes = self.volumes.iter().copied();
+        volumes.filter_map(|volume| Some((volume, volume.folder()?)))
+    }
+
     /// Fails unless all users can be stopped, and then start again where the volumes are.
     pub(super) fn require_followers(&self) -> Result<(), Obstacle> {
         match self.users.iter().find(|user| !user.follows_data()) {

@@ -205,6 +205,11 @@ pub(super) fn plan<'a>(
             }
         },
         Remove => removal(view, volume, &request.on)?,
+        Move if stays_on_node(view, volume, request) => {
+            group.require_followers()?;
+            group.volumes.truncate(1);
+            group.node_id
+        }
         Move => &relocation(view, &group, &request.to, |_| true)?.id,
         Failover if keeps_volumes => group.node_id,
         Failover => failover_target(view, &group, &request.to)?,
@@ -226,7 +231,13 @@ pub(super) fn plan<'a>(
             .volumes
             .retain(|volume| policies.backup(volume).is_some()),
         Failover | Restore => warnings.extend(split_warning(view, policies, &group)),
-        Snapshot | Move => {}
+        Move => warnings.extend(group.folders().map(|(volume, path)| {
+            format!(
+                "after the move, the data of {path} is in volume {}; the files at that path stay, but are no longer used",
+                volume.name
+            )
+        })),
+        Snapshot => {}
     }
     let reuses_volumes = kind == Failover && group.was_on(view, to);
     Ok(VolumeOperation {
@@ -249,6 +260,12 @@ pub(super) fn plan<'a>(
         warnings,
         ..VolumeOperation::default()
     })
+}
+
+/// Whether a move only takes the files of a volume out of a project's folder. That is all it can do
+/// on a single server.
+fn stays_on_node(view: &View, volume: &Volume, request: &VolumeRequest) -> bool {
+    volume.folder().is_some() && (request.to == volume.node_id || view.nodes().len() == 1)
 }
 
 /// Returns the IDs of the nodes that have the snapshot which a request names.

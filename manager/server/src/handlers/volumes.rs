@@ -199,6 +199,8 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         backup_owner: volume.backup_owner().to_owned(),
         stack: (volume.labels.get(model::STACK_LABEL).cloned()).unwrap_or_default(),
         project_path: volume.labels.get(model::ProjectFiles::PATH_LABEL).cloned(),
+        first_folder: volume.first_folder().map(str::to_owned),
+        is_folder: volume.folder().is_some(),
         is_on_node: volume.is_live_on(&volume.node_id) && !volume.is_stored_elsewhere(),
         awaits_restore: volume.inheritance() == Inheritance::AwaitsRestore,
         status: status.summary,

@@ -138,7 +138,7 @@ impl Capture {
                 .live(volume)?
                 .ok_or_else(|| refusal("copy", volume, "it is no longer on this host"))?;
             mirror
-                .update(&live.path, pass)
+                .update(live.current_files()?, pass)
                 .map_err(Error::io("copy volume", &volume.name))?;
         }
         Ok(())

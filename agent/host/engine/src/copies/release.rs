@@ -70,6 +70,7 @@ impl Copies<'_> {
     /// keeps the replaced files. Calling it again completes it, or does nothing.
     pub fn return_to(&self, volume: &Volume, name: &str, taken_at: Timestamp) -> Result<String> {
         let activation = Activation {
+            is_move: false,
             from: Place::Snapshot(name.to_owned()),
             taken_at: Some(taken_at),
             operation: name.to_owned(),

@@ -36,6 +36,8 @@ pub struct Activation {
     /// The lineages that restored files continue if they replace those of another host, by the ID
     /// of the volume.
     pub lineages: BTreeMap<String, Lineage>,
+    /// Whether it is a move. That leaves the folder of a project, which a restore writes to.
+    pub is_move: bool,
 }
 
 impl Copies<'_> {
@@ -156,10 +158,21 @@ impl Copies<'_> {
             )?;
         }
         let replaced = replaced(volumes);
-        pending
-            .iter()
-            .zip(&copies)
-            .try_for_each(|(volume, copy)| self.install(volume, &copy.directory, &replaced))
+        for (volume, copy) in pending.iter().zip(&copies) {
+            if activation.is_move && self.folder_of(volume)?.is_some() {
+                self.leave_folder(volume, &copy.directory)?;
+            } else {
+                self.install(volume, &copy.directory, &replaced)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes a copy the volume, in place of a project's folder. The folder stays as it is.
+    fn leave_folder(&self, volume: &Volume, copy: &Path) -> Result<()> {
+        let live = self.directory_of(volume, &Place::Live)?;
+        self.rename_copy(copy, &live, RenameFlags::EXCHANGE)?;
+        self.discard(copy)
     }
 
     /// Returns the lineage of a copy that becomes the volume. Restored files have none of their
@@ -223,6 +236,14 @@ impl Copies<'_> {
     fn install(&self, volume: &Volume, copy: &Path, replaced: &CopyInfo) -> Result<()> {
         if let Some(directory) = volume.directory() {
             return self.install_in(directory, volume, copy, replaced);
+        }
+        if let Some(live) = self.live(volume)?.filter(|live| live.folder.is_some()) {
+            // A file that has been deleted is a reason for a restore, and leaves nothing to keep.
+            if live.folder.iter().all(|folder| folder.path().exists()) {
+                live.current_files()?;
+            }
+            self.install_in(&live.path, volume, copy, replaced)?;
+            return live.write_back();
         }
         let live = self.directory_of(volume, &Place::Live)?;
         if !self.is_replacement(volume)? {
@@ -318,7 +339,7 @@ impl Copies<'_> {
             return Ok(());
         }
         let live = self.directory_of(volume, &Place::Live)?;
-        if volume.directory().is_some() {
+        if volume.directory().is_some() || self.folder_of(volume)?.is_some() {
             // The files are not ours to put away.
             self.discard(&live)?;
             events::record(self.base, Event::volume("destroy", &volume.name));

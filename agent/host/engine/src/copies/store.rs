@@ -16,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::host::disk::Disk;
 use crate::state::json;
 use crate::state::lock::Lock;
+use crate::volume::folder::Folder;
 use crate::volume::{self, Volume, Volumes};
 
 pub(super) const DATA: &str = "_data";
@@ -146,9 +147,7 @@ impl Copies<'_> {
                 volume.path = directory.join(DATA);
                 if place == Place::Live {
                     volume.name = name;
-                    volume.path = volume
-                        .directory()
-                        .map_or(volume.path.clone(), Path::to_owned);
+                    volume = volume.located(directory.join(DATA));
                 }
                 let info = self
                     .committed_update(&directory)?
@@ -178,6 +177,11 @@ impl Copies<'_> {
     pub(super) fn live(&self, volume: &Volume) -> Result<Option<Volume>> {
         Ok(volume::get(&self.base.layout.volumes(), &volume.name)?
             .filter(|live| live.id() == volume.id()))
+    }
+
+    /// Returns the folder of a project in which this host has the files of a volume, if any.
+    pub(super) fn folder_of(&self, volume: &Volume) -> Result<Option<Folder>> {
+        Ok(self.live(volume)?.and_then(|live| live.folder))
     }
 
     /// Refuses invalid names, which may have come from another host.

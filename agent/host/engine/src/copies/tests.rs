@@ -152,6 +152,7 @@ fn writes_after_a_handover_are_kept_on_both_hosts() {
         .unwrap();
     let activate = |taken_at| {
         let activation = Activation {
+            is_move: false,
             from: staged.clone(),
             taken_at: Some(taken_at),
             operation: "move".to_owned(),

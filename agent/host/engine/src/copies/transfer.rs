@@ -301,7 +301,7 @@ fn movable<'a>(base: &Base, volumes: &'a [Volume]) -> Result<Vec<Source<'a>>> {
         (_, None) => Err(refusal("move", volume, "it is no longer on this host")),
         (_, Some(live)) => Ok(Source {
             volume,
-            files: live.path,
+            files: live.current_files()?.to_owned(),
             checksum: None,
             provenance: Copies::new(base).provenance(volume)?,
         }),

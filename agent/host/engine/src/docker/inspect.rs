@@ -174,6 +174,17 @@ fn mount(mount: &Mount, layout: &Layout) -> Value {
             object["Type"] = json!("bind");
             object["Source"] = json!(source);
         }
+        // Tools that start other containers look here for the path of a project's folder.
+        MountKind::Volume { name, .. }
+            if let Ok(Some(volume)) = volume::get(&layout.volumes(), name)
+                && let Some(folder) = &volume.folder =>
+        {
+            object["Type"] = json!("bind");
+            object["Source"] = match (folder, &mount.subpath) {
+                (crate::Folder::Directory(path), Some(subpath)) => json!(path.join(subpath)),
+                _ => json!(folder.path()),
+            };
+        }
         MountKind::Volume { name, .. } => {
             object["Type"] = json!("volume");
             object["Source"] = json!(volume::data(&layout.volumes(), name));

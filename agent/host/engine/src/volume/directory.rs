@@ -9,6 +9,7 @@ use spec::mount::{is_system_path, normal};
 use spec::volume::{DIRECTORY_LABEL, VolumeSpec};
 
 use super::Volume;
+use super::folder::Folder;
 use crate::error::{Error, Result};
 use crate::record::{Mount, MountKind, Record};
 use crate::state::json;
@@ -17,6 +18,9 @@ use crate::volume::Volumes;
 impl Volume {
     /// Returns the directory of a bind mount that it stands for, if any.
     pub fn directory(&self) -> Option<&Path> {
+        if let Some(Folder::Directory(path)) = &self.folder {
+            return Some(path);
+        }
         let path = self.options.host_directory()?;
         (self.labels.get(DIRECTORY_LABEL)? == path).then_some(Path::new(path))
     }

@@ -140,7 +140,7 @@ fn single_file(source: &Path) -> io::Result<Option<PathBuf>> {
 
 /// Copies content, owner and mode, and syncs them. Containers may have replaced either file by a
 /// link, so none is followed.
-fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     let mut options = File::options();
     options.custom_flags(libc::O_NOFOLLOW);
     let mut original = options.clone().read(true).open(from)?;

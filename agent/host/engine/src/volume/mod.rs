@@ -5,6 +5,7 @@ pub(crate) mod copy_up;
 pub(crate) mod crash;
 pub(crate) mod directory;
 pub(crate) mod draft;
+pub(crate) mod folder;
 mod held;
 pub(crate) mod mounted;
 pub(crate) mod operations;
@@ -22,6 +23,7 @@ use spec::mount::volume_name;
 use spec::volume::{VolumeOptions, VolumeSpec};
 use sys::files::Durable;
 
+use self::folder::Folder;
 use crate::base::Base;
 use crate::error::{Error, Result};
 use crate::record::id;
@@ -58,6 +60,9 @@ pub struct Volume {
     /// The directory with its files.
     #[serde(skip)]
     pub path: PathBuf,
+    /// Set if this host has its files in the folder of a project.
+    #[serde(skip)]
+    pub folder: Option<Folder>,
 }
 
 impl Volume {
@@ -73,7 +78,15 @@ impl Volume {
             options: VolumeOptions::default(),
             anonymous_of: None,
             path: PathBuf::new(),
+            folder: None,
         }
+    }
+
+    /// Completes the record of a live volume whose directory `_data` is at this path.
+    pub(crate) fn located(mut self, data: PathBuf) -> Volume {
+        self.folder = Folder::of(&self, &data);
+        self.path = self.directory().map_or(data, Path::to_owned);
+        self
     }
 
     /// 32 hexadecimal digits that all its copies share, and no other volume with its name has.
@@ -168,6 +181,7 @@ pub(crate) fn create_filled(
         options: spec.options.clone(),
         anonymous_of: anonymous_of.map(str::to_owned),
         name,
+        folder: None,
     };
     // A volume appears whole or not at all: made under a name that no volume has, then renamed.
     let (beside, _lock) = begin(volumes)?;
@@ -211,8 +225,7 @@ pub(crate) fn get(volumes: &Path, name: &str) -> Result<Option<Volume>> {
     match json::read::<Volume>(&volumes.join(name).join("volume.json")) {
         Ok(volume) => Ok(volume.map(|volume| Volume {
             name: name.to_owned(),
-            path: volume.directory().map_or(path, Path::to_owned),
-            ..volume
+            ..volume.located(path)
         })),
         Err(Error::Damaged { source, .. }) => Err(Error::DamagedVolume {
             name: name.to_owned(),

@@ -163,6 +163,14 @@ pub(crate) fn mount_subpath(base: &Base, volume: &Volume, subpath: &Path) -> Res
 
 /// Opens a path below `data`, which has the files of a volume. Links must stay inside it.
 pub(crate) fn open_subpath(data: &Path, volume: &str, subpath: &Path) -> Result<OwnedFd> {
+    if let Some(file) = super::folder::file_at(data, subpath) {
+        let opened = File::options()
+            .read(true)
+            .custom_flags(OFlag::O_PATH.bits())
+            .open(&file);
+        return Ok(opened.map_err(Error::io("open", file))?.into());
+    }
+
     let root = Root::at(data, Links::Inside).map_err(Error::io("open", data))?;
     let why = match root.open(subpath, OFlag::O_PATH) {
         Ok(opened) => return Ok(opened),

@@ -476,6 +476,7 @@ async fn a_stack_whose_start_is_stuck_holds_up_no_task_of_another() {
                 source: stack.to_owned(),
                 target: "/conf".to_owned(),
                 files: Some(model::ProjectFiles {
+                    folder: None,
                     path: "./conf".to_owned(),
                     subpath: None,
                     content: Some(Default::default()),

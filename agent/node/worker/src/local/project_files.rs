@@ -1,6 +1,7 @@
 //! This node's copies of the read-only files that stacks have brought from their projects.
 //!
-//! Tasks that only read the same files share a copy, which is removed with the last of them.
+//! Tasks that only read the same files share a copy, which is removed with the last of them. The
+//! node that has the project's folder mounts that instead.
 //!
 //! ```text
 //! project-files/IMAGE-ID/content      the copy; it gets this name when it is complete
@@ -52,10 +53,14 @@ impl FileCopies {
                 continue;
             };
             if requested.kind() == MountKind::Files {
+                let folder = files.folder_on(&assigned.task.node_id);
                 mount.source = MountSource::Bind {
-                    source: self.copy(engine, &assigned.task.id, files)?,
+                    source: match folder {
+                        Some(path) => path.into(),
+                        None => self.copy(engine, &assigned.task.id, files)?,
+                    },
                     create: false,
-                    recursive: false,
+                    recursive: folder.is_some(),
                 };
             }
         }
@@ -141,7 +146,9 @@ pub(super) fn needed_images(assigned: &AssignedTask) -> Vec<String> {
     let mounts = assigned.revision.task.container.mounts.iter();
     mounts
         .filter(|mount| mount.kind() == MountKind::Files)
-        .filter_map(|mount| Some(mount.files.as_ref()?.image()?.to_owned()))
+        .filter_map(|mount| mount.files.as_ref())
+        .filter(|files| files.folder_on(&assigned.task.node_id).is_none())
+        .filter_map(|files| Some(files.image()?.to_owned()))
         .collect()
 }
 

@@ -3,13 +3,15 @@
 //! A volume gets the files of a task just before that starts, so an update, a rollback, a restore
 //! and the return of a node all take the same way. If the task ends while only tasks with other
 //! files run, as a failed migration does, those get their files back.
+//!
+//! A volume that is the folder of a project has no versions: only people and containers change it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use api::v1::{CompareFilesReply, CompareFilesRequest};
-use engine::Engine;
 use engine::merge::{self, FileOrigin, VolumeFiles};
+use engine::{Engine, Folder};
 use model::image::CLUSTER_PREFIX;
 use model::{MountKind, ProjectFiles, STACK_LABEL};
 use spec::ContainerConfig;
@@ -41,7 +43,7 @@ impl WritableFiles {
         assigned: &AssignedTask,
         container: &mut ContainerConfig,
     ) -> Result<(), Failure> {
-        let versions = versions_of(assigned);
+        let versions = versions_of(engine, assigned)?;
         // A service must not name the volumes and images of others by setting the label itself.
         container.labels.remove(LABEL);
         if !versions.is_empty() {
@@ -65,6 +67,12 @@ impl WritableFiles {
             let mut spec = made.clone();
             spec.labels.extend(files.volume_labels());
             let version = versions.get(name);
+            use_folder(
+                engine,
+                name,
+                spec.clone(),
+                files.folder_on(&assigned.task.node_id),
+            )?;
 
             // A container can't be created before the part that it mounts exists.
             let subpath = mount.subpath.as_deref();
@@ -79,8 +87,8 @@ impl WritableFiles {
             let volume = ensure(engine, name, &spec, subpath, version)?;
 
             let file = match &files.content {
-                Some(content) => content.file_name.as_ref(),
-                None => volume.labels.get(ProjectFiles::FILE_LABEL),
+                Some(content) if volume.folder.is_none() => content.file_name.as_ref(),
+                _ => volume.labels.get(ProjectFiles::FILE_LABEL),
             };
             if let Some(file) = file {
                 *mount = mount.clone().with_subpath(file.into()).map_err(invalid)?;
@@ -95,7 +103,7 @@ impl WritableFiles {
         engine: &Engine,
         assigned: &AssignedTask,
     ) -> Result<Vec<OwnedMutexGuard<()>>, Failure> {
-        let versions = versions_of(assigned);
+        let versions = versions_of(engine, assigned)?;
         // All tasks lock their volumes in the order of the names, so none waits in a circle.
         let guards = versions.keys().map(|name| self.lock(name)).collect();
         for (name, version) in &versions {
@@ -142,7 +150,7 @@ pub(super) fn needed_images(
     assigned: &AssignedTask,
 ) -> Result<Vec<String>, Failure> {
     let mut images = Vec::new();
-    for (name, version) in versions_of(assigned) {
+    for (name, version) in versions_of(engine, assigned)? {
         match absent(files_in(engine, &name))? {
             Some(files) if files.has(&version)? => {}
             _ => images.extend(version.image),
@@ -176,6 +184,17 @@ pub(super) fn compare(
     engine: &Engine,
     request: &CompareFilesRequest,
 ) -> Result<CompareFilesReply, Failure> {
+    if let Some(folder) = own_volume(engine, request)?.and_then(|volume| volume.folder) {
+        let refusal = format!(
+            "the stack uses {} on its server, which a copy can't replace; run `minictl up` there, or make it a volume with `minictl volume move {}`",
+            folder.path().display(),
+            request.volume
+        );
+        return Ok(CompareFilesReply {
+            refusal: Some(refusal),
+            warnings: Vec::new(),
+        });
+    }
     let Some(files) = compared_files(engine, request)? else {
         return Ok(CompareFilesReply::default());
     };
@@ -195,11 +214,18 @@ fn compared_files<'a>(
     engine: &'a Engine,
     request: &CompareFilesRequest,
 ) -> Result<Option<VolumeFiles<'a>>, Failure> {
-    let volume = absent(engine.volumes().get(&request.volume))?;
-    let own = volume.filter(|volume| volume.labels.get(STACK_LABEL) == Some(&request.stack));
-    Ok(own
+    Ok(own_volume(engine, request)?
+        .filter(|volume| volume.folder.is_none())
         .map(|volume| VolumeFiles::new(engine.images(), &volume.path))
         .transpose()?)
+}
+
+fn own_volume(
+    engine: &Engine,
+    request: &CompareFilesRequest,
+) -> Result<Option<engine::Volume>, Failure> {
+    let volume = absent(engine.volumes().get(&request.volume))?;
+    Ok(volume.filter(|volume| volume.labels.get(STACK_LABEL) == Some(&request.stack)))
 }
 
 /// Creates a volume with a version of the files, unless it exists.
@@ -249,12 +275,47 @@ fn has_entry(volume: &Path, path: &Path) -> Result<bool, Failure> {
     Ok(root.open(path, OFlag::O_PATH).is_ok())
 }
 
-fn versions_of(assigned: &AssignedTask) -> Versions {
-    let mounts = assigned.revision.task.container.mounts.iter();
-    mounts
-        .filter(|mount| mount.kind() == MountKind::Volume)
-        .filter_map(|mount| Some((mount.source.clone(), mount.files.as_ref()?.version()?)))
-        .collect()
+fn versions_of(engine: &Engine, assigned: &AssignedTask) -> Result<Versions, Failure> {
+    let mut versions = Versions::new();
+    for mount in &assigned.revision.task.container.mounts {
+        if mount.kind() == MountKind::Volume
+            && let Some(version) = mount.files.as_ref().and_then(ProjectFiles::version)
+            && folder_of(engine, &mount.source)?.is_none()
+        {
+            versions.insert(mount.source.clone(), version);
+        }
+    }
+    Ok(versions)
+}
+
+fn folder_of(engine: &Engine, volume: &str) -> Result<Option<Folder>, Failure> {
+    Ok(absent(engine.volumes().get(volume))?.and_then(|volume| volume.folder))
+}
+
+/// Creates a volume in the folder of its project, if this node has that and the volume is new.
+fn use_folder(
+    engine: &Engine,
+    name: &str,
+    mut spec: VolumeSpec,
+    folder: Option<&str>,
+) -> Result<(), Failure> {
+    if let Some(path) = folder.map(Path::new) {
+        if let Some(file) = path.file_name().filter(|_| path.is_file()) {
+            let file = file.to_string_lossy().into_owned();
+            spec.labels
+                .insert(ProjectFiles::FILE_LABEL.to_owned(), file);
+        }
+        engine.volumes().ensure_in_folder(name, &spec, path)?;
+    }
+
+    // Its disk may not be mounted, and an empty folder would pass for the data.
+    match folder_of(engine, name)? {
+        Some(folder) if !folder.path().exists() => Err(Failure::Invalid(format!(
+            "{} no longer exists, and the task does not start without its data: restore it, or run `minictl up` in its project to start empty",
+            folder.path().display()
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn labelled_versions(container: &engine::Container) -> Result<Versions, Failure> {

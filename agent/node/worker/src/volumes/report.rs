@@ -125,6 +125,7 @@ fn describe(seen: LocalVolumes, mut news: VolumeActivity, orders: &VolumeOrders)
         info,
     } in seen.copies.into_iter().filter(is_named)
     {
+        let is_folder = volume.folder.is_some();
         let described = volumes
             .entry(volume.id())
             .or_insert_with_key(|id| model::Volume {
@@ -147,6 +148,7 @@ fn describe(seen: LocalVolumes, mut news: VolumeActivity, orders: &VolumeOrders)
         match place {
             Place::Live => {
                 holding.live = true;
+                holding.is_folder = is_folder;
                 holding.provenance = info.provenance.map(Into::into);
                 holding.lacks_room = seen.too_large.contains(&described.id);
                 holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);

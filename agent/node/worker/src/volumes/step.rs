@@ -212,6 +212,7 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
                 lineages: lineages
                     .map(|(id, stored)| (id.clone(), stored.into()))
                     .collect(),
+                is_move: kind == Move,
             };
             engine.copies().activate(&volumes, &activation)?;
             Ok(StepReport::default())

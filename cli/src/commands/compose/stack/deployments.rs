@@ -38,13 +38,11 @@ pub(super) fn plan(
     if options.prune {
         check_files(stack, &outline(request.clone())?, false, true)?;
     }
-    let spec = options.spec(
-        &request,
-        Selection::default(),
-        &stack.client,
-        true,
-        invocation,
-    )?;
+    let selection = Selection {
+        uses_folders: true,
+        ..Selection::default()
+    };
+    let spec = options.spec(&request, selection, &stack.client, true, invocation)?;
     show_plan(&stack.client, spec)
 }
 

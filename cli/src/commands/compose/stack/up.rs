@@ -120,6 +120,7 @@ pub(super) fn up(
         services: &services,
         no_deps,
         sends_adopted: force_recreate,
+        uses_folders: true,
     };
     let mut spec = options.spec(&request, selection, &stack.client, is_plan, invocation)?;
     for name in attach.iter().chain(&no_attach) {

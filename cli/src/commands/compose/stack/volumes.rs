@@ -17,7 +17,7 @@ pub(crate) fn remove(client: &Client, files: &Project, dry_run: bool) -> Outcome
     let mut code = 0;
     for volume in list(client)?.iter().filter(|one| one.stack == files.name) {
         let VolumeSummary { name, node, .. } = volume;
-        if let Some(path) = &volume.project_path {
+        if let Some(path) = volume.project_path.as_ref().filter(|_| !volume.is_folder) {
             warn(&format!(
                 "the data of {path} stays in volume {name}; to remove it, run `minictl volume rm --node {node} {name}`"
             ));

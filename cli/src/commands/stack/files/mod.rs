@@ -2,8 +2,9 @@
 //!
 //! Each file or directory travels in an image of the cluster, so it reaches the nodes as layers do,
 //! and stays as long as a rollback may need it. A tree whose checksum the stack has already is not
-//! sent again.
+//! sent again. On a single server, tasks mount the folders themselves: see `folders`.
 
+mod folders;
 mod passwords;
 mod trees;
 
@@ -18,7 +19,7 @@ use compose::Project;
 use console::{print_stderr, warn};
 use model::image::CLUSTER_PREFIX;
 use model::{
-    FilesContent, MountKind, MountSpec, ProjectFiles, ServiceSpec, StackSpec, VolumePolicy,
+    FilesContent, Folder, MountKind, MountSpec, ProjectFiles, ServiceSpec, StackSpec, VolumePolicy,
 };
 use remote::tree::{self, CompareBy, Content, Listing};
 use remote::{StackFiles, archive, binds};
@@ -29,6 +30,7 @@ use sys::lock::{self, Lock};
 use crate::cluster_images::{list, wait_for_managers};
 use crate::failure::Failure;
 use crate::invocation::Invocation;
+use folders::Folders;
 use trees::Tree;
 
 /// The bytes of an archive that one message carries.
@@ -49,6 +51,17 @@ pub(crate) struct Sender<'a> {
     /// Whether nothing is sent, because the stack is only planned.
     pub(crate) is_plan: bool,
     pub(crate) data: DataFiles<'a>,
+    /// Whether a single server mounts the folders of the project themselves.
+    pub(crate) uses_folders: bool,
+}
+
+/// How a tree reaches the tasks.
+#[derive(Clone)]
+enum Delivery {
+    /// It stays a bind mount, like a path of the node.
+    Path,
+    /// The tasks get the folder itself where there is one, and else a copy of the content.
+    Files(Option<FilesContent>, Option<Folder>),
 }
 
 /// What happens to the files that become volumes.
@@ -83,11 +96,74 @@ impl Sender<'_> {
         }
 
         let reusable = self.reusable()?;
+        let folders = self.folders()?;
+        let name = &files.stack.name;
+        let created = self.sources_to_create(stack);
+
         replace_mounts(stack, files, |tree| {
-            self.send_tree(tree, &files.stack.name, &reusable, &mut listings)
-                .map_err(|failure| format!("send {}: {failure}", tree.path).into())
+            let mut send = || {
+                self.send_tree(tree, name, &reusable, &mut listings)
+                    .map_err(|failure| Failure::new(format!("send {}: {failure}", tree.path)))
+            };
+            let Some((folders, folder)) = self.folder_of(tree, name, folders.as_ref()) else {
+                return Ok(Delivery::Files(send()?, None));
+            };
+
+            let volume = tree.volume(name);
+            if tree.is_data && folders.has_left_folder(&volume) {
+                if tree.source.exists() {
+                    let path = &tree.path;
+                    warn(&format!(
+                        "{path} is no longer used: its data is in volume {volume}"
+                    ));
+                }
+                return Ok(Delivery::Files(None, Some(folder)));
+            }
+
+            create_directories(&created, tree)?;
+            Ok(if tree.is_data && !is_special_file(&tree.source) {
+                Delivery::Files(None, Some(folder))
+            } else if folders::can_be_copied(&tree.source) {
+                Delivery::Files(send()?, Some(folder))
+            } else {
+                Delivery::Path
+            })
         })?;
         Ok(listings)
+    }
+
+    /// Returns `None` if the files come from another machine or from a commit.
+    fn folders(&self) -> Result<Option<Folders>, Failure> {
+        let caller = &self.invocation.caller;
+        if !self.invocation.is_local() || caller.link().is_some() || caller.is_unattended() {
+            return Ok(None);
+        }
+        Folders::find(self.client, self.uses_folders).map(Some)
+    }
+
+    /// Returns the folder that tasks mount for a tree; `None` if they get a copy.
+    fn folder_of<'f>(
+        &self,
+        tree: &Tree,
+        stack: &str,
+        folders: Option<&'f Folders>,
+    ) -> Option<(&'f Folders, Folder)> {
+        // `compose adopt` fills the volumes itself.
+        let is_adopted = matches!(self.data, DataFiles::SentExcept(_) | DataFiles::Ignored);
+        let folders = folders.filter(|_| !(tree.is_data && is_adopted))?;
+
+        let deployed: Vec<&MountSpec> = self.deployed().collect();
+        Some((folders, folders.of(tree, stack, &deployed)?))
+    }
+
+    /// Returns the sources of the bind mounts that become directories if they are missing.
+    fn sources_to_create(&self, stack: &StackSpec) -> Vec<PathBuf> {
+        let services = stack.services.iter().filter(|_| !self.is_plan);
+        let mounts = services.flat_map(|service| &service.task.container.mounts);
+        mounts
+            .filter(|mount| mount.create_source)
+            .map(|mount| PathBuf::from(&mount.source))
+            .collect()
     }
 
     /// Returns the mounts of the stack as it is now.
@@ -335,37 +411,55 @@ impl Sender<'_> {
     }
 }
 
+/// Whether a path is a socket, a pipe or a device, which no volume can have.
+fn is_special_file(path: &Path) -> bool {
+    path.metadata()
+        .is_ok_and(|found| !found.is_dir() && !found.is_file())
+}
+
+/// Creates the missing `sources` in a tree. Nodes don't, because they can't tell a folder that was
+/// deleted on purpose from a disk that isn't mounted.
+fn create_directories(sources: &[PathBuf], tree: &Tree) -> io::Result<()> {
+    let own = sources.iter().filter(|path| path.starts_with(&tree.source));
+    for path in own.filter(|path| matches!(path.try_exists(), Ok(false))) {
+        std::fs::create_dir_all(path).map_err(at(path))?;
+    }
+    Ok(())
+}
+
 /// Returns a stack with the mounts that it will have when its files are sent, but without reading
 /// any of them.
 #[cfg(target_os = "linux")]
 pub(crate) fn without_contents(files: &StackFiles) -> Result<StackSpec, Failure> {
     let mut stack = files.stack.clone();
-    replace_mounts(&mut stack, files, |_| Ok(None))?;
+    replace_mounts(&mut stack, files, |_| Ok(Delivery::Files(None, None)))?;
     Ok(stack)
 }
 
-/// Replaces the relative bind mounts of a stack. `content_of` is called once for each tree.
+/// Replaces the relative bind mounts of a stack. `deliver` is called once for each tree.
 fn replace_mounts(
     stack: &mut StackSpec,
     files: &StackFiles,
-    mut content_of: impl FnMut(&Tree) -> Result<Option<FilesContent>, Failure>,
+    mut deliver: impl FnMut(&Tree) -> Result<Delivery, Failure>,
 ) -> Result<(), Failure> {
     let name = &files.stack.name;
     let sources = &files.sources;
     let relative = files.relative_mounts();
 
-    let mut contents: BTreeMap<Tree, Option<FilesContent>> = BTreeMap::new();
+    let mut delivered: BTreeMap<Tree, Delivery> = BTreeMap::new();
     for service in &mut stack.services {
         for mount in &mut service.task.container.mounts {
             if mount.kind() != MountKind::Bind || !binds::is_relative(sources, &mount.source) {
                 continue;
             }
             let tree = Tree::of(mount, &relative, &sources.directory)?;
-            if !contents.contains_key(&tree) {
-                contents.insert(tree.clone(), content_of(&tree)?);
+            if !delivered.contains_key(&tree) {
+                delivered.insert(tree.clone(), deliver(&tree)?);
             }
-            protect_as_volume(mount, &tree, name, &mut service.volumes)?;
-            *mount = tree.mount(mount, name, contents[&tree].clone());
+            if let Delivery::Files(content, folder) = delivered[&tree].clone() {
+                protect_as_volume(mount, &tree, name, &mut service.volumes)?;
+                *mount = tree.mount(mount, name, content, folder);
+            }
         }
     }
     Ok(())

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use model::{FilesContent, MountKind, MountSpec, ProjectFiles, StackSpec};
+use model::{FilesContent, Folder, MountKind, MountSpec, ProjectFiles, StackSpec};
 use remote::binds::{copy_name, overlap};
 use remote::tree;
 
@@ -62,6 +62,7 @@ impl Tree {
         bind: &MountSpec,
         stack: &str,
         content: Option<FilesContent>,
+        folder: Option<Folder>,
     ) -> MountSpec {
         let inside = Path::new(&bind.source).strip_prefix(&self.source).ok();
         let inside = inside.filter(|inside| !inside.as_os_str().is_empty());
@@ -69,6 +70,7 @@ impl Tree {
             path: self.path.clone(),
             subpath: inside.map(|inside| inside.display().to_string()),
             content,
+            folder,
         };
         let common = MountSpec {
             target: bind.target.clone(),

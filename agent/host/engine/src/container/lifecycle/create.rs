@@ -448,7 +448,7 @@ fn fill(base: &Base, source: &OwnedFd, mount: &Mount, name: &str) -> Result<()> 
     let missing = || missing_volume(name);
     let _lock = Lock::wait(&path)?.ok_or_else(missing)?;
     let volume = volume::get(&volumes, name)?.ok_or_else(missing)?;
-    if volume.options.is_read_only() {
+    if volume.options.is_read_only() || volume.folder.is_some() {
         return Ok(());
     }
     let mounted = match &mount.subpath {

@@ -144,7 +144,14 @@ impl Backups<'_> {
                 lent.take();
 
                 // The files of a directory are not where a backup looks for those of a volume.
-                if has_room || volumes.iter().any(|volume| volume.directory().is_some()) {
+                let is_elsewhere = |volume: &Volume| {
+                    volume.directory().is_some()
+                        || matches!(
+                            Copies::new(self.base).folder_of(volume),
+                            Ok(Some(_)) | Err(_)
+                        )
+                };
+                if has_room || volumes.iter().any(is_elsewhere) {
                     return Err(error);
                 }
                 self.keep_stopped(&volumes, &error)
