@@ -1,22 +1,20 @@
 //! Snapshots: a container's root file system, with a writable layer on top of the image's layers.
 
 use std::ffi::CString;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use nix::fcntl::AtFlags;
 use nix::sched::{CloneFlags, unshare};
-use nix::sys::stat::fstatat;
 use nix::sys::utsname::uname;
 use sys::error::at;
 use sys::mount::MountContext;
 
-use crate::layer::{Attributes, Change, Lower, Upper};
+use crate::layer::{Change, Lower, Upper};
 use crate::store::{Image, SnapshotRecord, StagingDir, Store, StoreError, StoreResult, to_json};
 
 /// How many lower layers overlayfs supports (fs/overlayfs/params.h, `OVL_MAX_STACK`).
@@ -139,7 +137,7 @@ impl Store {
             .mode(0o755)
             .create(&work)
             .map_err(StoreError::io("create", &work))?;
-        copy_root_attributes(&lower[0], staging.path())?;
+        open_to_all(&upper)?;
         Ok((staging, Snapshot { lower, upper, work }))
     }
 
@@ -347,16 +345,12 @@ fn by_descriptor(file: &File) -> io::Result<CString> {
     Ok(CString::new(format!("/proc/self/fd/{}", file.as_raw_fd()))?)
 }
 
-/// Copies the attributes of the image's root to the upper directory, whose attributes overlayfs
-/// shows.
-fn copy_root_attributes(lower: &Path, staging: &Path) -> StoreResult<()> {
-    let describe = || -> io::Result<()> {
-        let above = File::open(lower)?;
-        let stat = fstatat(&above, ".", AtFlags::empty())?;
-        let attributes = Attributes::read(above.as_fd(), b"", &stat)?;
-        attributes.apply_to_directory(File::open(staging)?.as_fd(), b"upper")
-    };
-    describe().map_err(StoreError::io("copy attributes of", lower))
+/// Sets the mode of the topmost directory of an overlay, whatever the umask is. Overlayfs shows its
+/// attributes as those of `/`, so no layer decides about them: `tar -C $(mktemp -d) -c .` makes a
+/// layer whose root only its owner may enter.
+fn open_to_all(top: &Path) -> StoreResult<()> {
+    fs::set_permissions(top, Permissions::from_mode(0o755))
+        .map_err(StoreError::io("set mode of", top))
 }
 
 /// Whether it can be a file name below `active/`.

@@ -296,12 +296,14 @@ fn difference(expected: &Path, actual: &Path) -> StoreResult<Option<String>> {
         let Ok(other) = fs::symlink_metadata(&right) else {
             return Ok(Some(format!("{shown} is missing")));
         };
-        if let Some(what) = differing_attribute(&metadata, &other) {
+        // No container sees the attributes of a layer's root.
+        let is_root = path.as_os_str().is_empty();
+        if !is_root && let Some(what) = differing_attribute(&metadata, &other) {
             return Ok(Some(format!("{shown} differs in {what}")));
         }
         let xattrs =
             |path: &Path| attributes::all(path).map_err(StoreError::io("read attributes of", path));
-        if xattrs(&left)? != xattrs(&right)? {
+        if !is_root && xattrs(&left)? != xattrs(&right)? {
             return Ok(Some(format!("{shown} differs in its extended attributes")));
         }
         if metadata.is_symlink() {

@@ -35,7 +35,6 @@ mod walk;
 
 use std::io::Read;
 
-pub(crate) use attributes::Attributes;
 pub use attributes::IdShift;
 pub use external::expand_xz_or_bzip2;
 pub use extract::{Extractor, Owner};

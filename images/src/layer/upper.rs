@@ -252,11 +252,9 @@ impl<W: Write> LayerWriter<'_, W> {
         let hides = !found.path.is_empty() && self.upper.hides(found)?;
         self.settle(found, time, hides)
             .map_err(failed("add to the layer", found.path))?;
+        // No layer decides about the mode or the owner of `/`.
         if found.path.is_empty() {
-            if self.is_root_unchanged(&entry.attributes)? {
-                return Ok(());
-            }
-            entry.name = b".".to_vec();
+            return Ok(());
         }
         self.append(&entry, found)?;
         if hides {
@@ -282,14 +280,6 @@ impl<W: Write> LayerWriter<'_, W> {
             self.totals.size += size;
         }
         self.tar.append(entry, found)
-    }
-
-    fn is_root_unchanged(&self, attributes: &Attributes) -> StoreResult<bool> {
-        let below = self.upper.lower.lookup(b"").and_then(|root| match root {
-            Some(root) => root.attributes(),
-            None => Ok(Attributes::of_unknown_directory()),
-        });
-        Ok(attributes.same_access(&below.map_err(failed("look up", b""))?))
     }
 
     /// Checks the attributes of overlayfs. In place, it removes those that are not needed, and sets

@@ -5,6 +5,7 @@ mod cache;
 mod commands;
 mod copies;
 mod faults;
+mod root;
 mod sources;
 mod users;
 
