@@ -139,7 +139,7 @@ impl<'a> Context<'a> {
             }
             Source::Path(path) => Some(path),
             Source::Url(url) => {
-                remote::download_for(Some(step), url, &saved)?;
+                remote::download_for(Some(step), request, url, &saved)?;
                 let modified = saved.metadata().map_err(Error::io("read", &saved))?.mtime();
                 time = (modified > 0).then(|| modified.to_string());
                 Some(&saved)

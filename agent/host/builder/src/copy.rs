@@ -152,7 +152,7 @@ fn fetch<'a>(
         Source::Url { url, checksum, .. } => {
             fetched.name = remote::file_name(url);
             let path = fetched.directory.join(&fetched.name);
-            remote::download_for(Some(step), url, &path)?;
+            remote::download_for(Some(step), request, url, &path)?;
             let hash = File::open(&path).and_then(hash_file);
             let hash = hash.map_err(Error::io("read", &path))?;
             fetched.version = Digest::from_sha256(hash).to_string();

@@ -34,11 +34,13 @@ impl GitLogin {
         let origin = url.origin().ascii_serialization();
         let host = origin.rsplit('/').next().unwrap_or_default();
         for suffix in [format!(".{host}"), String::new()] {
-            let credentials = match secret(request, &format!("{HEADER}{suffix}"))? {
+            let credentials = match request.secret_line(&format!("{HEADER}{suffix}"))? {
                 Some(header) => Some(header),
-                None => secret(request, &format!("{TOKEN}{suffix}"))?.map(|token| {
-                    format!("Basic {}", STANDARD.encode(format!("{TOKEN_USER}:{token}")))
-                }),
+                None => request
+                    .secret_line(&format!("{TOKEN}{suffix}"))?
+                    .map(|token| {
+                        format!("Basic {}", STANDARD.encode(format!("{TOKEN_USER}:{token}")))
+                    }),
             };
             if let Some(credentials) = credentials {
                 return Ok(Some(GitLogin {
@@ -88,21 +90,6 @@ impl UrlLogin {
             answer: format!("username={user}\npassword={password}\n"),
         };
         Ok((public, Some(login)))
-    }
-}
-
-/// Returns a secret without the line end that a file has.
-fn secret(request: &Request, id: &str) -> Result<Option<String>> {
-    let Some(bytes) = request.secret(id)? else {
-        return Ok(None);
-    };
-    match std::str::from_utf8(&bytes).map(str::trim) {
-        Ok(line) if !line.is_empty() && !line.contains(char::is_control) => {
-            Ok(Some(line.to_owned()))
-        }
-        _ => Err(Error::Invalid(format!(
-            "the secret {id} must be one line of text"
-        ))),
     }
 }
 

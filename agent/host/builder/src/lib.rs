@@ -35,6 +35,7 @@ mod exporter;
 mod external_cache;
 mod files;
 mod git_login;
+mod http_login;
 mod output;
 mod parallel;
 mod progress;

@@ -8,16 +8,20 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
 use dockerfile::{GitSource, without_password};
-use reqwest::header::LAST_MODIFIED;
+use reqwest::header::{AUTHORIZATION, HeaderValue, LAST_MODIFIED, LOCATION};
+use reqwest::{Client, Response, StatusCode, Url, redirect};
 
 use crate::error::{Error, Result};
 use crate::files::Tree;
 use crate::git_login::{GitLogin, UrlLogin};
+use crate::http_login;
 use crate::progress::Running;
 use crate::request::Request;
 
 /// How long a server may be silent.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// How many redirects a download follows.
+const MAX_REDIRECTS: usize = 10;
 
 /// The variables in which Git gets logins, because all users can read its command line.
 const LOGIN_VARIABLE: &str = "MINI_GIT_HEADER";
@@ -32,11 +36,17 @@ const PASSWORD_VARIABLE: &str = "MINI_GIT_PASSWORD";
 /// [`Error::Invalid`] if `url` is not one, [`Error::External`] if the server can't be reached or
 /// refuses the request, or I/O errors.
 pub fn download(url: &str, path: &Path) -> Result<()> {
-    download_for(None, url, path)
+    download_for(None, &Request::default(), url, path)
 }
 
-/// Downloads `url` to `path`. A `step` shows the progress, and can cancel the download.
-pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -> Result<()> {
+/// Downloads `url` to `path`, with the credentials among the secrets of `request`. A `step` shows
+/// the progress, and can cancel the download.
+pub(crate) fn download_for(
+    step: Option<&Running<'_>>,
+    request: &Request,
+    url: &str,
+    path: &Path,
+) -> Result<()> {
     let failed = |why: String| Error::External {
         operation: format!("download {}", without_password(url)),
         why,
@@ -45,6 +55,8 @@ pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -
     let url = reqwest::Url::parse(url).map_err(|error| {
         Error::Invalid(format!("{} is not a URL: {error}", without_password(url)))
     })?;
+    let login = http_login::find(&url, request)?;
+
     let mut options = File::options();
     let file = options.write(true).create_new(true).mode(0o600).open(path);
     let mut file = file.map_err(Error::io("create", path))?;
@@ -56,13 +68,23 @@ pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -
         let client = trust::TrustStore::System
             .http_client()
             .user_agent(concat!("minictl/", env!("CARGO_PKG_VERSION")))
+            .redirect(redirect::Policy::none())
             .connect_timeout(TIMEOUT)
             .read_timeout(TIMEOUT);
-        let request = client.build().map_err(broken)?.get(url);
-        let mut response = request.send().await.map_err(broken)?;
-        if !response.status().is_success() {
-            return Err(failed(format!("the server answered {}", response.status())));
+        let client = client.build().map_err(broken)?;
+        let mut response = get(&client, &url, login).await.map_err(broken)?;
+
+        let status = response.status();
+        if !status.is_success() {
+            let advice = if status == StatusCode::UNAUTHORIZED && step.is_some() {
+                let id = http_login::token_id(&url);
+                format!("; give the build a valid token as the secret {id}")
+            } else {
+                String::new()
+            };
+            return Err(failed(format!("the server answered {status}{advice}")));
         }
+
         let header = response.headers().get(LAST_MODIFIED);
         let modified = header.and_then(|text| httpdate::parse_http_date(text.to_str().ok()?).ok());
         let mut size = 0;
@@ -77,6 +99,40 @@ pub(crate) fn download_for(step: Option<&Running<'_>>, url: &str, path: &Path) -
         file.set_modified(modified.unwrap_or(SystemTime::UNIX_EPOCH))
             .map_err(Error::io("write", path))
     })
+}
+
+/// Requests a URL and follows its redirects. Only its own server gets `login`, or else the login in
+/// the URL.
+async fn get(client: &Client, url: &Url, login: Option<HeaderValue>) -> reqwest::Result<Response> {
+    let mut request = client.get(url.clone()).build()?;
+    let login = login.or(request.headers_mut().remove(AUTHORIZATION));
+
+    let mut redirects = 0;
+    loop {
+        if let Some(login) = &login
+            && http_login::may_follow(url, request.url())
+        {
+            request.headers_mut().insert(AUTHORIZATION, login.clone());
+        }
+        let response = client.execute(request).await?;
+
+        match redirect_target(&response) {
+            Some(next) if redirects < MAX_REDIRECTS => request = client.get(next).build()?,
+            _ => return Ok(response),
+        }
+        redirects += 1;
+    }
+}
+
+fn redirect_target(response: &Response) -> Option<Url> {
+    if !response.status().is_redirection() {
+        return None;
+    }
+    let location = response.headers().get(LOCATION)?;
+    response
+        .url()
+        .join(&String::from_utf8_lossy(location.as_bytes()))
+        .ok()
 }
 
 /// The last name in the path of a URL.

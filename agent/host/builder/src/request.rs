@@ -105,6 +105,21 @@ impl Request {
             None => Ok(None),
         }
     }
+
+    /// Returns a secret that becomes a header, without the line end that a file has.
+    pub(crate) fn secret_line(&self, id: &str) -> Result<Option<String>> {
+        let Some(bytes) = self.secret(id)? else {
+            return Ok(None);
+        };
+        match std::str::from_utf8(&bytes).map(str::trim) {
+            Ok(line) if !line.is_empty() && !line.contains(char::is_control) => {
+                Ok(Some(line.to_owned()))
+            }
+            _ => Err(Error::Invalid(format!(
+                "the secret {id} must be one line of text"
+            ))),
+        }
+    }
 }
 
 /// Where the files of a context come from.

@@ -40,6 +40,12 @@ fn a_source_whose_name_begins_like_an_exception_is_copied() {
     );
 }
 
+#[testkit::settings(tier = release)]
+#[test]
+fn each_form_of_a_secret_works_with_each_builder() {
+    job("for one in minictl compose docker; do . $JOBS/../../../e2e/host/build/secrets $one; done");
+}
+
 #[test]
 fn docker_builds_as_in_ci() {
     job(". $JOBS/buildx-ci");

@@ -90,8 +90,8 @@ struct Preparer<'a> {
 }
 
 impl Preparer<'_> {
-    /// Prepares one mount, with `name` for its temporary files. `None` for an optional secret or
-    /// agent that the build doesn't have.
+    /// Prepares one mount, with `name` for its temporary files. `None` for a secret that is only a
+    /// variable, and for an optional secret or agent that the build doesn't have.
     fn source(
         &mut self,
         mount: &Mount,
@@ -149,12 +149,16 @@ impl Preparer<'_> {
                 required,
                 permissions,
             } => {
-                let Some(value) = self.secret(id, *required)? else {
+                let value = self.secret(id, *required)?;
+                if let Some(name) = env {
+                    // As in BuildKit, a missing secret is an empty variable, so `set -u` passes.
+                    let value = value.as_deref().unwrap_or_default();
+                    self.mounts.env.push(variable(name, id, value)?);
+                }
+                let Some(value) = value.filter(|_| mount.target.is_some()) else {
                     return Ok(None);
                 };
-                let text = String::from_utf8_lossy(&value);
-                let variable = env.iter().map(|name| format!("{name}={text}"));
-                self.mounts.env.extend(variable);
+
                 let path = self.workspace.secrets_directory()?.join(name);
                 fs::write(&path, value).map_err(Error::io("write", &path))?;
                 set_permissions(&path, permissions)?;
@@ -248,6 +252,16 @@ impl Preparer<'_> {
         set_permissions(&path, permissions)?;
         Ok(Some(path))
     }
+}
+
+/// Returns `NAME=VALUE` for the secret `id`.
+fn variable(name: &str, id: &str, value: &[u8]) -> Result<String> {
+    if value.contains(&0) {
+        return Err(Error::Invalid(format!(
+            "the secret {id} has a zero byte, which a variable can't hold; mount it with target="
+        )));
+    }
+    Ok(format!("{name}={}", String::from_utf8_lossy(value)))
 }
 
 fn bind(source: PathBuf) -> MountSource {
