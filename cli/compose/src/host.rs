@@ -325,6 +325,12 @@ pub struct Build {
     pub labels: BTreeMap<String, String>,
     /// The network of `RUN`.
     pub network: Option<NetworkAttach>,
+    /// Whether the Dockerfile may use `RUN --network=host`.
+    #[serde(default)]
+    pub allow_host_network: bool,
+    /// Whether the Dockerfile may use `RUN --security=insecure`.
+    #[serde(default)]
+    pub allow_privileged: bool,
     /// Lines for /etc/hosts of `RUN`.
     pub extra_hosts: Vec<ExtraHost>,
     /// Size of /dev/shm of `RUN`.

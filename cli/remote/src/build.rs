@@ -73,8 +73,7 @@ pub fn describe(request: &Request) -> Result<BuildSpec, Error> {
         network,
         ulimits,
         allow_privileged,
-        // It follows from `network`.
-        allow_host_network: _,
+        allow_host_network,
         // These come from the reader.
         dockerfile: _,
         secrets: _,
@@ -107,7 +106,10 @@ pub fn describe(request: &Request) -> Result<BuildSpec, Error> {
         (!cache_from.is_empty(), "`cache_from`"),
         (!cache_to.is_empty(), "`cache_to`"),
         (!ssh.is_empty(), "`ssh`"),
-        (*allow_privileged, "`privileged`"),
+        (
+            *allow_privileged,
+            "`privileged` or the entitlement `security.insecure`",
+        ),
     ] {
         if is_used {
             return Err(Error::refused(format!(
@@ -130,6 +132,7 @@ pub fn describe(request: &Request) -> Result<BuildSpec, Error> {
                 Some(endpoint.network.clone())
             }
         },
+        host_network: *allow_host_network,
         ulimits: ulimits.iter().map(|limit| limit.name.clone()).collect(),
         ..BuildSpec::default()
     })

@@ -69,6 +69,9 @@ pub struct BuildSpec {
     /// The names of the resource limits that it sets, such as `nofile`.
     #[prost(string, repeated, tag = "5")]
     pub ulimits: Vec<String>,
+    /// Whether its Dockerfile may give single steps the network of the manager.
+    #[prost(bool, tag = "70")]
+    pub host_network: bool,
 }
 
 /// Something of which a stack with a deploy key may only have so much.

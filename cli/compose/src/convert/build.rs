@@ -13,6 +13,8 @@ use crate::view::View;
 pub(super) fn read(view: &View<'_>, tables: &Tables<'_>) -> Result<Build> {
     let fields = view.fields()?;
     let ulimits = fields.or_default("ulimits", container::ulimits)?;
+    let entitlements = fields.or_default("entitlements", entitlements)?;
+    let is_privileged = fields.or_default("privileged", View::boolean)?;
     let build = Build {
         context: fields.or_default("context", View::string)?,
         dockerfile: fields.maybe("dockerfile", View::text)?.map(PathBuf::from),
@@ -22,6 +24,8 @@ pub(super) fn read(view: &View<'_>, tables: &Tables<'_>) -> Result<Build> {
         tags: fields.or_default("tags", View::strings)?,
         labels: fields.or_default("labels", View::pairs)?,
         network: fields.maybe("network", View::parse)?,
+        allow_host_network: entitlements.contains(&Entitlement::HostNetwork),
+        allow_privileged: is_privileged || entitlements.contains(&Entitlement::Insecure),
         extra_hosts: fields.or_default("extra_hosts", View::parsed)?,
         shm_size: fields.maybe("shm_size", View::parse)?,
         ulimits: ulimits.into_values().collect(),
@@ -37,20 +41,46 @@ pub(super) fn read(view: &View<'_>, tables: &Tables<'_>) -> Result<Build> {
         always: false,
         is_only_source: false,
     };
-    const ATTESTATION: &str = "attestations are not supported";
-    const PRIVILEGES: &str = "build steps always run without extra privileges";
-    fields.unsupported(&[
-        ("provenance", ATTESTATION),
-        ("sbom", ATTESTATION),
-        ("privileged", PRIVILEGES),
-        ("entitlements", PRIVILEGES),
-        ("isolation", "only the default isolation is supported"),
-    ]);
+    fields.maybe("provenance", attestation)?;
+    fields.maybe("sbom", attestation)?;
+    fields.unsupported(&[("isolation", "only the default isolation is supported")]);
     fields.finish()?;
     if build.dockerfile.is_some() && build.dockerfile_inline.is_some() {
         return Err(view.fault("must have only one of `dockerfile` and `dockerfile_inline`"));
     }
     Ok(build)
+}
+
+/// Something that a Dockerfile may only ask for with permission.
+#[derive(Clone, Copy, PartialEq)]
+enum Entitlement {
+    HostNetwork,
+    Insecure,
+}
+
+fn entitlements(view: &View<'_>) -> Result<Vec<Entitlement>> {
+    let known = [
+        ("network.host", Entitlement::HostNetwork),
+        ("security.insecure", Entitlement::Insecure),
+    ];
+    let mut entitlements = Vec::new();
+    for item in view.items()? {
+        if item.text()?.split('=').next() == Some("device") {
+            item.warn("ignored: `RUN --device` is not supported");
+        } else {
+            entitlements.push(item.choice(&known)?);
+        }
+    }
+    Ok(entitlements)
+}
+
+/// Warns about an attestation, unless it is turned off.
+fn attestation(view: &View<'_>) -> Result<()> {
+    let is_off = matches!(view.boolean(), Ok(false)) || view.text()?.contains("disabled=true");
+    if !is_off {
+        view.warn("attestations are not supported");
+    }
+    Ok(())
 }
 
 fn secrets(view: &View<'_>, tables: &Tables<'_>) -> Result<BTreeMap<String, BuildSecret>> {

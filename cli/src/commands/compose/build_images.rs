@@ -7,7 +7,6 @@ use builder::{Dockerfile, Source};
 use compose::{Build, Project, Service};
 use engine::{Digest, Engine, Image, Reference};
 use remote::Caller;
-use spec::network::NetworkAttach;
 
 use super::images::{image_of, report_image};
 use crate::arguments::compose::project::Settings;
@@ -145,6 +144,8 @@ pub(crate) fn request(
         tags,
         labels,
         network,
+        allow_host_network,
+        allow_privileged,
         extra_hosts,
         shm_size,
         ulimits,
@@ -195,7 +196,8 @@ pub(crate) fn request(
         no_cache: no_cache || options.no_cache,
         secrets: secrets.into_iter().map(remote::build::secret).collect(),
         ssh,
-        allow_host_network: network == Some(NetworkAttach::Host),
+        allow_host_network,
+        allow_privileged,
         network,
         extra_hosts,
         shm_size,

@@ -135,6 +135,7 @@ impl RequiredAllowances<'_> {
             base_images,
             network,
             ulimits,
+            host_network,
         } = spec;
 
         self.object = format!("the build of {service}");
@@ -148,6 +149,7 @@ impl RequiredAllowances<'_> {
         if let Some(network) = network {
             self.add("network", network);
         }
+        self.add_unless(!host_network, "network", "host");
         self.add_unless(sets_only(ULIMITS, ulimits), "option", "ulimits");
     }
 

@@ -216,6 +216,7 @@ fn a_build_needs_the_same_allowances_as_a_service() {
         base_images: vec![base.into()],
         network: network.map(Into::into),
         ulimits: vec![ulimit.into()],
+        host_network: network.is_some(),
     };
 
     let harmless = build("cluster.local/shop-web", "nginx", None, "nofile=9");
@@ -234,8 +235,7 @@ fn a_build_needs_the_same_allowances_as_a_service() {
         Some("shop_own"),
         "rtprio=99",
     )];
-    let expected =
-        "network=shop_own option=ulimits push=cluster.local/shop-test-web registry=127.0.0.1:5000";
+    let expected = "network=host network=shop_own option=ulimits push=cluster.local/shop-test-web registry=127.0.0.1:5000";
     let Err(KeyError::Missing(needed)) = check("", &outside) else {
         panic!("the build is not refused for its allowances");
     };

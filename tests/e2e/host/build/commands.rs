@@ -150,6 +150,16 @@ RUN --network=host fetch 127.0.0.1 5000 /v2/
     host.minictl(format!("build --allow network.host {path}"))
         .ok();
 
+    let by_compose = |keys: &str| {
+        let file = format!("services: {{app: {{build: {{context: {path}, {keys}}}}}}}");
+        host.write_file("shop/compose.yaml", file);
+        host.script("cd shop; minictl compose build --no-cache")
+    };
+    let advice = "entitlements: [network.host]";
+    by_compose("").refused(1, &[advice]);
+    let built = by_compose(&format!("{advice}, provenance: false, sbom: false")).ok();
+    assert!(!built.stderr.contains("warning"), "{built}");
+
     let base = host.busybox();
     host.minictl("network create own").ok();
     let serve = "sh -c 'echo served > /tmp/index.html; httpd -h /tmp; echo ready; sleep 600'";

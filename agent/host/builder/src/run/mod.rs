@@ -40,15 +40,18 @@ const CHECK_INTERVAL: u8 = 100;
 
 /// Refuses a command that needs more than the request allows or provides.
 pub(crate) fn check_allowed(run: &Run, request: &Request) -> Result<()> {
-    let refuse = |why: String| Err(Error::Invalid(why));
+    let refuse = |option: &str, entitlement: &str| {
+        Err(Error::Invalid(format!(
+            "{option} is not allowed; build with --allow {entitlement}, or give the `build` of a compose file `entitlements: [{entitlement}]`"
+        )))
+    };
+
     let on_host = request.network == Some(NetworkAttach::Host);
     if run.network == Network::Host && !request.allow_host_network && !on_host {
-        return refuse("--network=host is not allowed; build with --allow network.host".into());
+        return refuse("--network=host", "network.host");
     }
     if run.privileged && !request.allow_privileged {
-        return refuse(
-            "--security=insecure is not allowed; build with --allow security.insecure".into(),
-        );
+        return refuse("--security=insecure", "security.insecure");
     }
     Ok(())
 }
