@@ -36,7 +36,14 @@ async fn list(call: Call) -> Result<Response> {
 }
 
 async fn inspect(mut call: Call) -> Result<Response> {
-    Ok(response::json(&find(&mut call).await?))
+    let network = find(&mut call).await?;
+    // For a network of one host, Docker adds nothing either.
+    if call.query.flag("verbose") && network["Scope"] == "swarm" {
+        return Err(ApiError::invalid(
+            "the parameter verbose is not supported for a network of the cluster; GET /tasks has the addresses on all nodes",
+        ));
+    }
+    Ok(response::json(&network))
 }
 
 /// The network of a request. One of this host comes before one of the cluster, unless the request

@@ -13,7 +13,7 @@ const NO_WEBSOCKET: &str =
     "attaching over a WebSocket is not supported; use POST /containers/ID/attach";
 const NO_CLUSTER_VOLUMES: &str = "only cluster volumes can be updated, and they are not supported";
 
-const REFUSED: [(Method, &str, &str); 15] = [
+pub(crate) const REFUSED: [(Method, &str, &str); 15] = [
     (
         Method::POST,
         "/build/cancel",

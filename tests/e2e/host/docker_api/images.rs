@@ -191,3 +191,36 @@ fn a_build_reports_its_steps_and_ends_with_its_client() {
     socket.docker("builder prune -af").ok();
     assert!(socket.post("/build/prune", &json!({})).json()["CachesDeleted"].is_null());
 }
+
+#[test]
+fn a_request_for_another_platform_leaves_the_image_alone() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    let socket = DockerSocket::start(&host);
+
+    let listed = socket.get("/images/json?manifests=1&shared-size=1").json();
+    assert_eq!(listed[0]["SharedSize"], 0);
+    let own = listed[0]["Manifests"][0]["ImageData"]["Platform"].to_string();
+    let other = json!({"os": "linux", "architecture": "s390x"}).to_string();
+
+    for (method, path) in [
+        ("GET", format!("/images/{image}/json?platform")),
+        ("GET", format!("/images/{image}/history?platform")),
+        ("GET", format!("/images/{image}/get?platform")),
+        ("GET", format!("/images/get?names={image}&platform")),
+        ("POST", format!("/images/{image}/push?platform")),
+        ("DELETE", format!("/images/{image}?platforms")),
+    ] {
+        let ask = |platform: &str| {
+            let encoded: String = platform
+                .bytes()
+                .map(|byte| format!("%{byte:02x}"))
+                .collect();
+            socket.request(method, &format!("{path}={encoded}"), &[], b"")
+        };
+        ask(&other).refused(404, "linux/s390x");
+        ask("amd64").refused(400, "invalid parameter platform");
+        ask(&own).is(200).bytes();
+    }
+    socket.get(&format!("/images/{image}/json")).is(404);
+}

@@ -45,10 +45,10 @@ async fn session(call: Call) -> Result<Response> {
 }
 
 async fn build(mut call: Call) -> Result<Response> {
-    if call.query.text("version") == Some("2") {
-        return Err(ApiError::invalid(
-            "version=2 is not supported; install buildx, or use version=1, which here understands current Dockerfiles",
-        ));
+    if let Some(version) = call.query.text("version").filter(|version| *version != "1") {
+        return Err(ApiError::invalid(format!(
+            "version={version} is not supported; install buildx, or use version=1, which here understands current Dockerfiles",
+        )));
     }
     let mut request = request::parse(&call.query)?;
     let remote = request::remote(&call.query)?;
@@ -87,11 +87,6 @@ async fn prune(call: Call) -> Result<Response> {
     };
     for name in ["keep-storage", "reserved-space", "max-used-space"] {
         spec.keep_storage = spec.keep_storage.max(call.query.number(name)?.unwrap_or(0));
-    }
-    if call.query.number::<u64>("min-free-space")?.unwrap_or(0) > 0 {
-        return Err(ApiError::invalid(
-            "min-free-space is not supported; use reserved-space",
-        ));
     }
     let keys = ["until", "unused-for"];
     let filters = call.query.filters(&keys)?;

@@ -12,27 +12,8 @@ use spec::size::ByteSize;
 use crate::error::{ApiError, Result};
 use crate::http::Query;
 
-/// Parameters that are refused unless they are empty or zero.
-const UNSUPPORTED: [&str; 10] = [
-    "memory",
-    "memswap",
-    "cpushares",
-    "cpusetcpus",
-    "cpusetmems",
-    "cpuperiod",
-    "cpuquota",
-    "cgroupparent",
-    "squash",
-    "outputs",
-];
-
 /// Everything but the context.
 pub(super) fn parse(query: &Query) -> Result<Request> {
-    if let Some(name) = UNSUPPORTED.iter().find(|name| query.flag(name)) {
-        return Err(ApiError::invalid(format!(
-            "the parameter {name} is not supported in a build; leave it out"
-        )));
-    }
     let list = |name| query.all(name).into_iter().filter(|text| !text.is_empty());
     // Here it is one platform, not a list.
     query
@@ -105,9 +86,6 @@ mod tests {
             &rm=1&shmsize=0&target=&ulimits=null&version=1";
         let request = parse(&Query::parse(query)).unwrap();
         assert_eq!(format!("{request:?}"), format!("{:?}", Request::default()));
-        assert!(
-            parse(&Query::parse("memory=64")).is_err_and(|error| error.message.contains("memory"))
-        );
     }
 
     #[test]

@@ -103,6 +103,15 @@ async fn update(mut call: Call) -> Result<Response> {
             return Err(ApiError::invalid(message));
         }
     }
+    if let Some(source) = call
+        .query
+        .text("registryAuthFrom")
+        .filter(|source| *source != "spec")
+    {
+        return Err(ApiError::invalid(format!(
+            "registryAuthFrom={source} is not supported; use rollback=previous, or send the credentials again"
+        )));
+    }
     let mut spec = translate::read_update(body, &current.spec, &load_names(&managers).await?)?;
     if spec.mode.as_ref().map(discriminant) != current.spec.mode.as_ref().map(discriminant) {
         let message = "service mode change is not allowed: remove the service and create it again";

@@ -18,9 +18,6 @@ pub(super) async fn start(mut call: Call) -> Result<Response> {
             "a container can't be started with options in the request body; send HostConfig when it is created",
         ));
     }
-    if call.query.text("checkpoint").is_some() {
-        return Err(ApiError::invalid("checkpoints are not supported"));
-    }
     let state = Arc::clone(&call.state);
     let status = call.blocking(move |engine, name| {
         let container = engine.containers().get(name)?;
@@ -143,11 +140,6 @@ pub(super) async fn rename(call: Call) -> Result<Response> {
 }
 
 pub(super) async fn remove(call: Call) -> Result<Response> {
-    if call.query.flag("link") {
-        return Err(ApiError::invalid(
-            "a link can't be removed; create the container again without it",
-        ));
-    }
     let force = call.query.flag("force");
     let volumes = call.query.flag("v");
     change(&call, move |engine, name| {

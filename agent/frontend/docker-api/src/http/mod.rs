@@ -5,6 +5,7 @@ mod api_version;
 mod call;
 pub(crate) mod frame;
 pub(crate) mod hijack;
+mod parameters;
 mod query;
 mod redact;
 pub(crate) mod response;

@@ -9,7 +9,7 @@ use spec::filter::Filter;
 
 use crate::error::{ApiError, Result};
 
-/// The parameters of a request. Unknown ones are ignored: dockerode repeats the whole body in them.
+/// The parameters of a request.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Query(Vec<(String, String)>);
 
@@ -25,6 +25,11 @@ impl Query {
     pub(crate) fn parse(text: &str) -> Query {
         let pairs = form_urlencoded::parse(text.as_bytes());
         Query(pairs.into_owned().collect())
+    }
+
+    /// Keeps only the parameters with these names.
+    pub(super) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.0.retain(|(name, _)| is_kept(name));
     }
 
     /// Returns all values of a parameter, including empty ones.

@@ -9,6 +9,7 @@ use http::{HeaderValue, Method, Request, StatusCode};
 
 use super::api_version::ApiVersion;
 use super::call::{Call, Caller};
+use super::parameters;
 use super::query::Query;
 use super::response::{self, Response};
 use crate::error::{ApiError, Result};
@@ -143,7 +144,7 @@ impl Router {
             state: Arc::clone(&self.state),
             version,
             name: name.to_owned(),
-            query: Query::parse(query),
+            query: parameters::admit(&route.method, route.path, Query::parse(query))?,
             headers: head.headers,
             body,
             read_only: caller.read_only,

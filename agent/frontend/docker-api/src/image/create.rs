@@ -6,6 +6,7 @@ use engine::{Engine, NewImage, expand_xz_or_bzip2};
 use serde_json::{Map, Value, json};
 
 use super::name_in;
+use super::platform::Platforms;
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Query, Response, response};
 use crate::messages;
@@ -41,7 +42,7 @@ fn download(engine: &Engine, url: &str) -> Result<File> {
 }
 
 pub(super) async fn load(mut call: Call) -> Result<Response> {
-    let platform = call.query.text("platform").map(platform).transpose()?;
+    let platform = Platforms::of(&call.query, "platform")?.first();
     let body = call.reader();
     messages::stream(call, move |engine, messages| {
         let archive = expand_xz_or_bzip2(body)?;
@@ -55,14 +56,6 @@ pub(super) async fn load(mut call: Call) -> Result<Response> {
             })?)
     })
     .await
-}
-
-/// Converts a platform from JSON to `os/arch[/variant]`.
-fn platform(json: &str) -> Result<String> {
-    let platform: Value = serde_json::from_str(json)
-        .map_err(|error| ApiError::invalid(format!("invalid parameter platform: {error}")))?;
-    let parts = ["os", "architecture", "variant"].map(|name| platform[name].as_str());
-    Ok(parts.into_iter().flatten().collect::<Vec<_>>().join("/"))
 }
 
 pub(super) async fn commit(mut call: Call) -> Result<Response> {

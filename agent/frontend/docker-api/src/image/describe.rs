@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 
 use docker_objects::object::extended;
 use engine::docker::image::{FILTERS, created, describe, digests, find, labels, matching, tags};
-use engine::{Engine, HistoryEntry, ImageSummary};
+use engine::{Digest, DiskUsage, Engine, HistoryEntry, ImageSummary, Platform, StoredObject};
 use serde_json::{Value, json};
 use spec::filter::Filter;
 
+use super::platform::Platforms;
 use crate::error::Result;
 use crate::http::{ApiVersion, Call, Response, response};
+
+/// The media type of a manifest that names none.
+const OCI_MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
 pub(super) async fn list(call: Call) -> Result<Response> {
     let mut filters = call.query.filters(FILTERS)?;
@@ -19,7 +23,20 @@ pub(super) async fn list(call: Call) -> Result<Response> {
         value: pattern.to_owned(),
     }));
     let version = call.version;
-    let images = call.blocking(move |engine, _| summaries(engine, &filters, version));
+    let with_shared_sizes = call.query.flag("shared-size");
+    let with_manifests = call.query.flag("manifests");
+
+    let images = call.blocking(move |engine, _| {
+        let mut images = summaries(engine, &filters, version)?;
+        if with_shared_sizes {
+            let usage = engine.images().store()?.disk_usage();
+            add_shared_sizes(&mut images, &usage.map_err(engine::Error::from)?);
+        }
+        if with_manifests {
+            add_manifests(engine, &mut images)?;
+        }
+        Ok(images)
+    });
     Ok(response::json(&images.await?))
 }
 
@@ -41,6 +58,69 @@ pub(crate) fn summaries(
         ))
     };
     Ok(matching(engine, filters)?.iter().filter_map(show).collect())
+}
+
+/// Sets the bytes that each of these [`summaries`] shares with other images.
+pub(crate) fn add_shared_sizes(images: &mut [Value], usage: &DiskUsage) {
+    for image in images {
+        let id: Option<Digest> = image["Id"].as_str().and_then(|id| id.parse().ok());
+        let is_shared = |object: &StoredObject| {
+            object.images.len() > 1 && id.as_ref().is_some_and(|id| object.images.contains(id))
+        };
+        image["SharedSize"] = json!(usage.sum(is_shared));
+    }
+}
+
+/// Adds the one manifest that each of these images has.
+fn add_manifests(engine: &Engine, images: &mut [Value]) -> Result<()> {
+    let store = engine.images().store()?;
+    let containers = engine.containers().list(true)?;
+
+    for shown in images {
+        let id = shown["Id"].as_str().unwrap_or_default().to_owned();
+        let image = match engine.images().get(&id) {
+            // It was removed a moment ago.
+            Err(engine::Error::NoImage(_)) => continue,
+            found => found?,
+        };
+        let manifest = store
+            .read_blob(&image.manifest)
+            .map_err(engine::Error::from)?;
+        let blobs = store
+            .blobs_of(&image.manifest)
+            .map_err(engine::Error::from)?;
+
+        let document: Value = serde_json::from_slice(&manifest).unwrap_or_default();
+        let content: u64 = blobs.iter().map(|(_, size)| size).sum();
+        let Platform {
+            os,
+            architecture,
+            variant,
+        } = Platform::of_config(&image.config);
+        let users: Vec<&str> = containers
+            .iter()
+            .filter(|container| container.record.image_id == id)
+            .map(engine::Container::id)
+            .collect();
+
+        shown["Manifests"] = json!([{
+            "ID": image.manifest.to_string(),
+            "Kind": "image",
+            "Available": true,
+            "Descriptor": {
+                "mediaType": document["mediaType"].as_str().unwrap_or(OCI_MANIFEST),
+                "digest": image.manifest.to_string(),
+                "size": manifest.len(),
+            },
+            "Size": { "Content": content, "Total": content + image.size },
+            "ImageData": {
+                "Platform": { "os": os, "architecture": architecture, "variant": variant.unwrap_or_default() },
+                "Size": { "Unpacked": image.size },
+                "Containers": users,
+            },
+        }]);
+    }
+    Ok(())
 }
 
 fn summary(
@@ -72,12 +152,20 @@ fn summary(
 
 pub(super) async fn inspect(call: Call) -> Result<Response> {
     let version = call.version;
-    let found = call.blocking(|engine, name| {
+    let platforms = Platforms::of(&call.query, "platform")?;
+    let with_manifests = call.query.flag("manifests");
+
+    let shown = call.blocking(move |engine, name| {
         let image = find(engine, name)?;
-        Ok((engine.images().document(&image.id)?, image))
+        platforms.check(engine, name)?;
+
+        let mut shown = details(&image, &engine.images().document(&image.id)?, version);
+        if with_manifests {
+            add_manifests(engine, std::slice::from_mut(&mut shown))?;
+        }
+        Ok(shown)
     });
-    let (config, image) = found.await?;
-    Ok(response::json(&details(&image, &config, version)))
+    Ok(response::json(&shown.await?))
 }
 
 /// An image, with the fields that clients of this version expect.
@@ -102,7 +190,9 @@ fn details(image: &ImageSummary, config: &Value, version: ApiVersion) -> Value {
 }
 
 pub(super) async fn history(call: Call) -> Result<Response> {
-    let found = call.blocking(|engine, name| {
+    let platforms = Platforms::of(&call.query, "platform")?;
+    let found = call.blocking(move |engine, name| {
+        platforms.check(engine, name)?;
         Ok((
             find(engine, name)?,
             engine.images().history(&engine.images().get(name)?)?,

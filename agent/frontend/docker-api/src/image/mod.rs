@@ -2,6 +2,7 @@
 
 mod create;
 mod describe;
+mod platform;
 mod progress;
 mod registry;
 
@@ -13,7 +14,8 @@ use jiff::Zoned;
 use serde_json::{Value, json};
 use spec::filter::switch;
 
-pub(crate) use describe::summaries;
+pub(crate) use describe::{add_shared_sizes, summaries};
+use platform::Platforms;
 
 use crate::error::{ApiError, Result};
 use crate::http::{Call, Query, Response, Route, response};
@@ -64,11 +66,16 @@ async fn save(call: Call) -> Result<Response> {
     if names.is_empty() {
         return Err(ApiError::invalid("the parameter names is required"));
     }
+    let platforms = Platforms::of(&call.query, "platform")?;
     let images = call.blocking(move |engine, _| {
         let found = names
             .iter()
             .map(|name| engine.images().select_to_save(name));
-        Ok(found.collect::<engine::Result<Vec<_>>>()?.concat())
+        let images = found.collect::<engine::Result<Vec<_>>>()?.concat();
+        for image in &images {
+            platforms.check(engine, &image.name())?;
+        }
+        Ok(images)
     });
     let images = images.await?;
     Ok(response::stream(response::TAR, |client| {
@@ -82,7 +89,11 @@ async fn save(call: Call) -> Result<Response> {
 
 async fn remove(call: Call) -> Result<Response> {
     let force = call.query.flag("force");
-    let removed = call.blocking(move |engine, name| Ok(engine.images().remove(name, force)?));
+    let platforms = Platforms::of(&call.query, "platforms")?;
+    let removed = call.blocking(move |engine, name| {
+        platforms.check(engine, name)?;
+        Ok(engine.images().remove(name, force)?)
+    });
     let item = |removed| match removed {
         Removed::Untagged(name) => json!({ "Untagged": name }),
         Removed::Image(id) | Removed::Layer(id) => json!({ "Deleted": id.to_string() }),

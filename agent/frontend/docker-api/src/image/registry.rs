@@ -4,6 +4,7 @@ use engine::{Engine, Reference};
 use serde_json::{Value, json};
 use spec::filter::switch;
 
+use super::platform::Platforms;
 use super::progress::{PullProgress, Throttle, push_message};
 use super::with_tag;
 use crate::error::{ApiError, Result};
@@ -50,6 +51,7 @@ pub(super) async fn pull(call: Call, name: String) -> Result<Response> {
 pub(super) async fn push(call: Call) -> Result<Response> {
     let name = with_tag(&call.name, call.query.text("tag"));
     let reference: Reference = name.parse().map_err(ApiError::invalid)?;
+    let platforms = Platforms::of(&call.query, "platform")?;
     let credentials = registry_auth::source(&call.headers);
     messages::stream(call, move |engine, messages| {
         let mut tags = engine.images().tags_in(&reference)?;
@@ -58,6 +60,10 @@ pub(super) async fn push(call: Call) -> Result<Response> {
         if tags.is_empty() {
             return Err(ApiError::no_such("image", &name));
         }
+        for tag in &tags {
+            platforms.check(engine, &tag.to_string())?;
+        }
+
         let repository = format!("{}/{}", reference.registry(), reference.repository());
         messages.send(json!({ "status": format!("The push refers to repository [{repository}]") }));
         let engine = engine.with_credentials(credentials);

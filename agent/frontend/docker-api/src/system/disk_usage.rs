@@ -51,8 +51,8 @@ fn images(engine: &Engine, version: ApiVersion) -> Result<(u64, Vec<Value>)> {
         let id = image["Id"].as_str().and_then(|id| id.parse().ok());
         let has = |object: &StoredObject| id.as_ref().is_some_and(|id| object.images.contains(id));
         image["Size"] = json!(store.sum(has));
-        image["SharedSize"] = json!(store.sum(|object| has(object) && object.images.len() > 1));
     }
+    image::add_shared_sizes(&mut images, &store);
     Ok((store.sum(|object| !object.images.is_empty()), images))
 }
 

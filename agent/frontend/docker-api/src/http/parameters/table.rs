@@ -1,0 +1,92 @@
+//! The query parameters of all operations, up to version 1.51 of the API.
+
+use super::Handling::{self, Followed, NoEffect, RefusedIfOn, RefusedIfSet};
+
+const NO_STEP_LIMITS: &str = "a build step has no such setting, so leave it out";
+const NO_PARENTS: &str = "the steps of a build are not images";
+
+/// Each row has an operation as its route names it, and some of its parameters. The operations in
+/// [`crate::refused`] need none.
+#[rustfmt::skip]
+pub(super) const PARAMETERS: &[(&str, &str, Handling)] = &[
+    ("GET /events", "since until filters", Followed),
+    ("GET /system/df", "type", Followed),
+
+    ("GET /containers/json", "all limit size filters before since", Followed),
+    ("POST /containers/create", "name platform", Followed),
+    ("POST /containers/prune", "filters", Followed),
+    ("DELETE /containers/{}", "v force", Followed),
+    ("DELETE /containers/{}", "link", RefusedIfOn("a link can't be removed, so create the container again without it")),
+    ("GET /containers/{}/json", "size", Followed),
+    ("GET /containers/{}/top", "ps_args", Followed),
+    ("GET /containers/{}/logs", "follow stdout stderr since until timestamps tail", Followed),
+    ("GET /containers/{}/logs", "details", NoEffect("lines are stored without attributes")),
+    ("GET /containers/{}/stats", "stream one-shot", Followed),
+    ("POST /containers/{}/start", "detachKeys", NoEffect("as in Docker, only the keys of attach count")),
+    ("POST /containers/{}/start", "checkpoint checkpoint-dir", RefusedIfSet("there are no checkpoints, so start without one")),
+    ("POST /containers/{}/stop", "signal t", Followed),
+    ("POST /containers/{}/restart", "signal t", Followed),
+    ("POST /containers/{}/kill", "signal", Followed),
+    ("POST /containers/{}/rename", "name", Followed),
+    ("POST /containers/{}/wait", "condition", Followed),
+    ("POST /containers/{}/attach", "detachKeys logs stream stdin stdout stderr", Followed),
+    ("POST /containers/{}/resize", "h w", Followed),
+    ("POST /exec/{}/resize", "h w", Followed),
+    ("HEAD /containers/{}/archive", "path", Followed),
+    ("GET /containers/{}/archive", "path", Followed),
+    ("PUT /containers/{}/archive", "path copyUIDGID", Followed),
+    ("PUT /containers/{}/archive", "noOverwriteDirNonDir", NoEffect("an archive that would replace a directory by a file, or the reverse, is always refused")),
+
+    ("GET /images/json", "filters filter shared-size manifests", Followed),
+    ("GET /images/json", "all", NoEffect(NO_PARENTS)),
+    ("GET /images/json", "digests", NoEffect("as in Docker, the digests are always there")),
+    ("GET /images/search", "term limit filters", Followed),
+    ("GET /images/get", "names platform", Followed),
+    ("GET /images/{*}/get", "platform", Followed),
+    ("GET /images/{*}/json", "manifests platform", Followed),
+    ("GET /images/{*}/history", "platform", Followed),
+    ("POST /images/create", "fromImage fromSrc repo tag message changes platform", Followed),
+    ("POST /images/load", "platform", Followed),
+    ("POST /images/load", "quiet", NoEffect("no progress is sent")),
+    ("POST /images/prune", "filters", Followed),
+    ("POST /images/{*}/push", "tag platform", Followed),
+    ("POST /images/{*}/tag", "repo tag", Followed),
+    ("DELETE /images/{*}", "force platforms", Followed),
+    ("DELETE /images/{*}", "noprune", NoEffect(NO_PARENTS)),
+    ("POST /commit", "container repo tag comment author pause changes", Followed),
+
+    ("POST /build", "dockerfile t extrahosts remote q nocache pull buildargs shmsize ulimits labels networkmode platform target version", Followed),
+    ("POST /build", "cachefrom", NoEffect("it only saves time, and the cache of this host is used")),
+    ("POST /build", "rm forcerm", NoEffect("the container of a step is never listed, and always removed")),
+    ("POST /build", "session buildid", NoEffect("they belong to version=2, which is refused")),
+    ("POST /build", "memory memswap cpushares cpuperiod cpuquota", RefusedIfOn(NO_STEP_LIMITS)),
+    ("POST /build", "cpusetcpus cpusetmems cgroupparent securityopt isolation", RefusedIfSet(NO_STEP_LIMITS)),
+    ("POST /build", "squash", RefusedIfOn("copy the result into a last stage")),
+    ("POST /build", "outputs", RefusedIfSet("build with buildx")),
+    ("POST /build/prune", "all filters keep-storage reserved-space max-used-space", Followed),
+    ("POST /build/prune", "min-free-space", RefusedIfOn("use reserved-space")),
+
+    ("GET /networks", "filters", Followed),
+    ("GET /networks/{}", "scope verbose", Followed),
+    ("POST /networks/prune", "filters", Followed),
+    ("GET /volumes", "filters", Followed),
+    ("DELETE /volumes/{}", "force", Followed),
+    ("POST /volumes/prune", "filters", Followed),
+    ("GET /plugins", "filters", NoEffect("there are no plugins")),
+
+    ("POST /swarm/leave", "force", Followed),
+    ("POST /swarm/update", "version rotateWorkerToken rotateManagerToken rotateManagerUnlockKey", Followed),
+    ("GET /nodes", "filters", Followed),
+    ("DELETE /nodes/{}", "force", Followed),
+    ("POST /nodes/{}/update", "version", Followed),
+    ("GET /services", "filters status", Followed),
+    ("GET /services/{}", "insertDefaults", Followed),
+    ("POST /services/{}/update", "version rollback registryAuthFrom", Followed),
+    ("GET /services/{}/logs", "details follow stdout stderr since timestamps tail", Followed),
+    ("GET /tasks", "filters", Followed),
+    ("GET /tasks/{}/logs", "details follow stdout stderr since timestamps tail", Followed),
+    ("GET /secrets", "filters", Followed),
+    ("POST /secrets/{}/update", "version", Followed),
+    ("GET /configs", "filters", Followed),
+    ("POST /configs/{}/update", "version", Followed),
+];
