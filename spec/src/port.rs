@@ -71,7 +71,7 @@ pub struct PublishedPorts {
     pub name: String,
     /// The mode, which says where the ports are published.
     pub mode: PublishMode,
-    /// The only address on which it is published; `None` for all.
+    /// The addresses on which it is published, as in [`PortSpec::host_ip`].
     pub host_ip: Option<IpAddr>,
     /// First and last port of the nodes; `None` for any free one.
     pub host_ports: Option<(u16, u16)>,
@@ -146,7 +146,7 @@ impl TryFrom<PublishedPorts> for PortSpec {
             return Err(PortError::HttpOfContainer);
         }
         Ok(PortSpec {
-            host_ip: ports.host_ip.map(|address| address.to_canonical()),
+            host_ip: ports.host_ip,
             host_ports: ports.host_ports,
             container_ports: ports.container_ports,
             protocol: ports.protocol,
@@ -173,10 +173,7 @@ impl FromStr for PublishedPorts {
     /// Parses `[ADDRESS:][HOST_PORT[-LAST]:]PORT[-LAST][/PROTOCOL]`, or
     /// `published=8080,target=80,protocol=tcp,mode=host`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let mut ports = read(text)?;
-        // Services don't tell IPv4 and IPv6 apart.
-        ports.host_ip.take_if(|address| address.is_unspecified());
-        Ok(ports)
+        read(text)
     }
 }
 
@@ -266,7 +263,7 @@ pub fn address(text: &str) -> Result<Option<IpAddr>, PortError> {
             .parse()
             .map_err(|_| PortError::Address(text.to_owned()))?,
     };
-    Ok(Some(address))
+    Ok(Some(address.to_canonical()))
 }
 
 fn host_range(text: &str) -> Result<Option<(u16, u16)>, PortError> {
@@ -452,7 +449,8 @@ mod tests {
         check("8000-8001:80", Ok("* 8000->80 8001->80 tcp Ingress"));
         check("127.0.0.1::80", Ok("127.0.0.1 0->80 tcp Ingress"));
         check("[::1]:8080:80", Ok("::1 8080->80 tcp Ingress"));
-        check("[::]:8080:80", Ok("* 8080->80 tcp Ingress"));
+        check("[::]:8080:80", Ok(":: 8080->80 tcp Ingress"));
+        check("0.0.0.0:8080:80", Ok("0.0.0.0 8080->80 tcp Ingress"));
         check(
             "published=8080,target=80,mode=host,host-ip=10.0.0.7",
             Ok("10.0.0.7 8080->80 tcp Host"),

@@ -197,7 +197,7 @@ fn port(node: &Node) -> Option<String> {
     let part = |key, usual: &str| text_of(node, key).unwrap_or_else(|| usual.to_owned());
     Some(format!(
         "{}:{}:{}/{}",
-        part("host_ip", ""),
+        part("host_ip", "0.0.0.0"),
         part("published", ""),
         text_of(node, "target")?,
         part("protocol", "tcp")

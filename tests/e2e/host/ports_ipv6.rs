@@ -66,6 +66,45 @@ fn ports_answer_on_the_addresses_that_were_asked_for() {
     check(other, "[2001:db8::1]:8082", Some("one"));
     check(other, "192.0.2.1:8082", Some("two"));
 
+    let file = format!(
+        "services:
+  web:
+    image: {image}
+    init: true
+    command: sh -c 'echo project >/srv/index.html; exec httpd -f -h /srv'
+    network_mode: bridge
+    ports:
+      - '8090:80'
+      - '0.0.0.0:8091:80'
+      - '[::]:8092:80'
+      - {{target: 80, published: 8093, host_ip: 0.0.0.0}}
+      - {{target: 80, published: 8094, host_ip: '::'}}"
+    );
+    host.write_file("shop/compose.yaml", file);
+    host.script("cd shop; minictl compose up -d").ok();
+    tests::eventually("the project answers", || {
+        http::get(own, "127.0.0.1:8090", "/").ok()
+    });
+    for (port, by_ipv4, by_ipv6) in [
+        (8090, true, true),
+        (8091, true, false),
+        (8092, false, true),
+        (8093, true, false),
+        (8094, false, true),
+    ] {
+        check(
+            other,
+            &format!("192.0.2.1:{port}"),
+            by_ipv4.then_some("project"),
+        );
+        check(
+            other,
+            &format!("[2001:db8::1]:{port}"),
+            by_ipv6.then_some("project"),
+        );
+    }
+    host.script("cd shop; minictl compose down").ok();
+
     host.minictl("port one 80")
         .ok()
         .prints("0.0.0.0:8080\n[::]:8080\n[::1]:8081\n[::]:8082");

@@ -225,3 +225,65 @@ fn tasks_see_no_stranger_as_a_neighbour_and_reach_no_metadata_service() {
     ask("six", &address("node1")).ok();
     ask("four", "169.254.169.254").ok();
 }
+
+#[test]
+fn each_form_of_a_port_answers_its_families_without_ipv6_on_the_network() {
+    let cluster = tests::cluster_with_client!(1, 2);
+    give_addresses(&cluster);
+    // The addresses, and whether they answer: outside by IPv4 and IPv6, then on the two loopbacks.
+    let forms: [(&[&str], [bool; 4]); 7] = [
+        (&[""], [true, true, true, true]),
+        (&["0.0.0.0:"], [true, false, true, false]),
+        (&["[::]:"], [false, true, false, true]),
+        (&["0.0.0.0:", "[::]:"], [true, true, true, true]),
+        (&["127.0.0.1:"], [false, false, true, false]),
+        (&["[::1]:"], [false, false, false, true]),
+        (&["127.0.0.1:", "[::]:"], [false, true, true, true]),
+    ];
+    let mut options = "--constraint node.hostname==node1".to_owned();
+    for (port, (addresses, _)) in (3001..).zip(forms) {
+        for address in addresses {
+            options += &format!(" -p {address}{port}:80");
+        }
+    }
+    for address in ["0.0.0.0", "::"] {
+        options += &format!(" -p mode=host,published=3011,target=80,host-ip={address}");
+    }
+    options += " -p mode=host,published=3012,target=80,host-ip=::";
+    cluster.serve("web", "graceful", &options);
+
+    let by_ipv6 = format!("[{}]", address("node1"));
+    for (address, port, answers) in [
+        (&cluster.address("node1"), 3011, true),
+        (&by_ipv6, 3011, true),
+        (&cluster.address("node1"), 3012, false),
+        (&by_ipv6, 3012, true),
+    ] {
+        let answer = cluster.get(&format!("-g 'http://{address}:{port}/'"));
+        assert_eq!(answer.code == 0, answers, "{address}:{port}");
+    }
+
+    for node in ["node1", "node2"] {
+        let ask = |from: &str, address: &str, port: u16| {
+            cluster.sh(from, &format!("curl -sg -m 5 'http://{address}:{port}/'"))
+        };
+        let ipv4 = cluster.address(node);
+        let ipv6 = format!("[{}]", address(node));
+        let client = cluster.client.as_str();
+        let answer = cluster.eventually(&format!("{node} answers"), || {
+            Some(ask(client, &ipv6, 3001)).filter(|answer| answer.code == 0)
+        });
+        answer.has(" 240.0.0.1 ");
+
+        let ways = [
+            (client, &*ipv4),
+            (client, &*ipv6),
+            (node, "127.0.0.1"),
+            (node, "[::1]"),
+        ];
+        for (port, (addresses, expected)) in (3001..).zip(forms) {
+            let answers = ways.map(|(from, address)| ask(from, address, port).code == 0);
+            assert_eq!(answers, expected, "{addresses:?} on {node}");
+        }
+    }
+}

@@ -32,6 +32,7 @@ mod create;
 mod direct;
 mod error;
 mod firewall;
+mod forwarder;
 mod handover;
 mod heal;
 mod ipam;
@@ -67,17 +68,18 @@ mod lab;
 
 pub use error::{Error, ErrorKind, Holder, Result};
 pub use firewall::FirewallProblems;
+pub use forwarder::{ForwardedPort, Forwarder};
 pub use handover::Handover;
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{
-    Attachment, Driver, Endpoint, EndpointSpec, Ingress, LOCAL_NAME_SERVER, Network, NetworkSpec,
-    OverlaySpec, PortMapping, Problem, embed_ipv4,
+    Attachment, Driver, Endpoint, EndpointSpec, FORWARDING_TARGETS, Ingress, LOCAL_NAME_SERVER,
+    Network, NetworkSpec, OverlaySpec, PortMapping, Problem, embed_ipv4,
 };
 pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
-pub use nft::strangers::STRANGER_IPV6;
+pub use nft::strangers::{STRANGER_IPV6, translate_proxied};
 pub use overlay::find_overlap;
 pub use ports::{allow_sharing, check_ephemeral_ports, forward_target};
 pub use protocol::{ParsePortError, Protocol};

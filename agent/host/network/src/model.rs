@@ -288,12 +288,14 @@ impl PortMapping {
     }
 }
 
+/// The loopback addresses to which IPv6 clients are forwarded.
+pub const FORWARDING_TARGETS: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(127, 128, 0, 0), 9);
+
 /// The address in 127.128.0.0/9 that stands for an IPv6 address of the host in the port maps. It is
 /// the remainder by a prime, so that addresses that differ in few digits don't share one.
 pub(crate) fn loopback_for(address: Ipv6Addr) -> Ipv4Addr {
-    const FIRST: Ipv4Addr = Ipv4Addr::new(127, 128, 0, 0);
     const PRIME: u128 = (1 << 23) - 15;
-    Ipv4Addr::from(u32::from(FIRST) + (u128::from(address) % PRIME) as u32)
+    Ipv4Addr::from(u32::from(FORWARDING_TARGETS.addr()) + (u128::from(address) % PRIME) as u32)
 }
 
 impl fmt::Display for PortMapping {

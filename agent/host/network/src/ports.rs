@@ -71,16 +71,31 @@ impl Networks {
         Ok((sockets, chosen))
     }
 
-    /// Reserves a port of every address for something that the kernel answers by itself, such as a
-    /// service. The sockets take no clients.
-    pub fn hold_port(&self, protocol: Protocol, port: u16) -> Result<Vec<OwnedFd>> {
-        let mapping = PortMapping {
-            host_ip: None,
-            host_port: port,
-            container_port: port,
-            protocol,
+    /// Reserves a port of every IPv4 address for something that the kernel answers by itself, such
+    /// as a service. With `ipv6`, a second socket takes the clients of that address if this host
+    /// has IPv6; it is for a [`Forwarder`](crate::Forwarder).
+    pub fn hold_port(
+        &self,
+        protocol: Protocol,
+        port: u16,
+        ipv6: Option<Ipv6Addr>,
+    ) -> Result<Vec<OwnedFd>> {
+        let reserve_on = |address: IpAddr| {
+            let mapping = PortMapping {
+                host_ip: Some(address),
+                host_port: port,
+                container_port: port,
+                protocol,
+            };
+            Ok(self.reserve(&mapping, Reuse::No, Ipv6Clients::Forwarded)?.0)
         };
-        Ok(self.reserve(&mapping, Reuse::No, Ipv6Clients::Refused)?.0)
+
+        let mut sockets: Vec<OwnedFd> = reserve_on(Ipv4Addr::UNSPECIFIED.into())?;
+        match ipv6.map(|address| reserve_on(address.into())) {
+            None | Some(Err(Error::NoSuchHostAddress { .. })) => {}
+            Some(reserved) => sockets.extend(reserved?),
+        }
+        Ok(sockets)
     }
 
     /// Whether any process on this host, including this one, listens on a port. Local ports of

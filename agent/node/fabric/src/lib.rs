@@ -78,6 +78,6 @@ mod lab;
 pub use dataplane::Dataplane;
 pub use flows::open as open_flows;
 pub use key::{PrivateKey, PublicKey};
-pub use model::{Backend, Fabric, Host, Overlay, PublishedPort, Service};
+pub use model::{Backend, Fabric, Host, IpVersion, Overlay, PublishedPort, Service};
 pub use restore::restore_tables;
 pub use wireguard::has_wireguard;

@@ -116,6 +116,25 @@ pub struct PublishedPort {
     /// Whether each host answers only itself.
     #[serde(default)]
     pub private: bool,
+    /// The only version of IP whose clients are answered; `None` for both.
+    #[serde(default)]
+    pub only: Option<IpVersion>,
+}
+
+impl PublishedPort {
+    /// Whether it answers the clients of this version of IP.
+    pub fn answers(&self, version: IpVersion) -> bool {
+        self.only.is_none_or(|only| only == version)
+    }
+}
+
+/// A version of IP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum IpVersion {
+    /// IPv4.
+    V4,
+    /// IPv6.
+    V6,
 }
 
 /// A backend.

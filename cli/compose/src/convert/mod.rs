@@ -190,7 +190,7 @@ fn claim_ports(
     view: &View<'_>,
     published: &mut BTreeMap<(u32, i32), (String, TextRange, PublishMode)>,
 ) -> Result<()> {
-    for port in &endpoint.ports {
+    for (index, port) in endpoint.ports.iter().enumerate() {
         if port.published == 0 || port.mode() == PublishMode::Host {
             continue;
         }
@@ -199,6 +199,13 @@ fn claim_ports(
         let before = published.insert((port.published, port.protocol), claim);
         if let Some((other, _, mode)) = before {
             if (mode, port.mode()) == (PublishMode::Http, PublishMode::Http) && other != name {
+                continue;
+            }
+            let of_number = |earlier: &&model::PortSpec| {
+                (earlier.published, earlier.protocol) == (port.published, port.protocol)
+            };
+            let mut earlier = endpoint.ports[..index].iter().filter(of_number);
+            if other == name && earlier.all(|earlier| port.fits_beside(earlier)) {
                 continue;
             }
             let ports = view.map()?.get("ports").map_or(view.at(), |node| node.at);

@@ -1,7 +1,9 @@
 //! Published ports.
 
+use std::net::IpAddr;
+
 use model::{PortProtocol, PortSpec, PublishMode};
-use spec::port::{Protocol, PublishedPorts, address, range};
+use spec::port::{Protocol, PublishedPorts, range};
 
 use crate::error::Result;
 use crate::view::{Fields, View};
@@ -70,7 +72,7 @@ pub(super) fn of_host(fields: &Fields<'_>) -> Result<Vec<spec::port::PortSpec>> 
         let requested = PublishedPorts {
             name,
             mode: Default::default(),
-            host_ip: address(host_ip).map_err(|why| item.fault(why))?,
+            host_ip,
             host_ports: published,
             container_ports: target,
             protocol,
@@ -90,8 +92,8 @@ struct Entry<'a> {
     mode: Option<PublishMode>,
     target: (u16, u16),
     published: Option<(u16, u16)>,
-    /// Empty for all addresses.
-    host_ip: &'a str,
+    /// `None` for all addresses of both families.
+    host_ip: Option<IpAddr>,
     address: Option<View<'a>>,
 }
 
@@ -122,8 +124,8 @@ impl<'a> Entry<'a> {
         let published = published.map(|view| view.read(range)).transpose()?;
         let address = fields.get("host_ip");
         let host_ip = match &address {
-            Some(view) => PortSpec::host_ip_of(view.text()?),
-            None => "",
+            Some(view) => view.read(spec::port::address)?,
+            None => None,
         };
         fields.unsupported(&[("app_protocol", "the application protocol is ignored")]);
         fields.finish()?;
@@ -164,7 +166,9 @@ fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
         target: u32::from(target),
         published: u32::from(published),
         mode: mode.unwrap_or(PublishMode::Ingress) as i32,
-        host_ip: host_ip.to_owned(),
+        host_ip: host_ip
+            .map(|address| address.to_string())
+            .unwrap_or_default(),
     };
     if let Some(view) = &address {
         spec(1, 1).check_host_ip().map_err(|why| view.fault(why))?;

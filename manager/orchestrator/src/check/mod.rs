@@ -271,14 +271,8 @@ fn addresses(spec: &ServiceSpec) -> Result<(), ValidationError> {
 }
 
 fn ports(view: &View, spec: &ServiceSpec) -> Result<(), ValidationError> {
-    let mut published = BTreeSet::new();
     let mut seen = BTreeSet::new();
-    for port in &spec.endpoint.ports {
-        // With mode host, a port can be published once on each address.
-        let address = match port.mode() {
-            PublishMode::Host => port.host_ip.as_str(),
-            PublishMode::Ingress | PublishMode::Http => "",
-        };
+    for (index, port) in spec.endpoint.ports.iter().enumerate() {
         if !(1..=65_535).contains(&port.target) {
             return Err(ValidationError::InvalidTargetPort { port: port.target });
         }
@@ -299,16 +293,15 @@ fn ports(view: &View, spec: &ServiceSpec) -> Result<(), ValidationError> {
             (_, PortProtocol::Sctp) => {}
         }
         let number = (port.protocol, port.published);
-        let of_number = |(held, on): &((i32, u32), &str)| {
-            *held == number && (on.is_empty() || address.is_empty() || *on == address)
+        let collides = |other: &PortSpec| {
+            (other.protocol, other.published) == number && !port.fits_beside(other)
         };
-        if port.published != 0 && published.iter().any(of_number) {
+        if port.published != 0 && spec.endpoint.ports[..index].iter().any(collides) {
             return Err(ValidationError::PublishedTwice {
                 port: port_text(port),
             });
         }
-        published.insert((number, address));
-        if !seen.insert((number, port.target, port.mode, address)) {
+        if !seen.insert((number, port.target, port.mode, &port.host_ip)) {
             return Err(ValidationError::TargetPublishedTwice {
                 port: port.target,
                 protocol: protocol(port).to_owned(),

@@ -527,10 +527,8 @@ fn ports(ports: &[PortSpec]) -> Vec<String> {
             PublishMode::Ingress => "",
             PublishMode::Http => " by HTTP",
         };
-        let address = match port.host_ip.as_str() {
-            "" => String::new(),
-            address => format!("{address}:"),
-        };
+        let address = port.written_address();
+        let address = address.map_or(String::new(), |address| format!("{address}:"));
         match port.published {
             0 => format!("{address}{}/{protocol}{host}", port.target),
             published => format!("{address}{published}:{}/{protocol}{host}", port.target),

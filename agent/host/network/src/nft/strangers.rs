@@ -25,9 +25,7 @@ pub(super) fn chain(family: Family) -> Chain {
         Clause::FromAddress(STRANGER_IPV6.into())
     };
     if family == Family::Ip {
-        let proxied = Clause::Source(IpAddr::V4(proxy::STRANGER_SOURCE).into());
-        let leaves = Clause::OutLink(Is::Other, "lo".to_owned());
-        rules.push(vec![proxied, leaves, translate.clone()]);
+        rules.push(translate_proxied());
     }
 
     // The set has the bridges of this host, whatever their names. The pattern also matches the
@@ -56,4 +54,14 @@ pub(super) fn chain(family: Family) -> Chain {
         }),
         rules,
     }
+}
+
+/// Returns the rule that gives the address of strangers to the clients whom a proxy on this host
+/// forwards. It belongs in an IPv4 table, before any rule that masquerades.
+pub fn translate_proxied() -> Vec<Clause> {
+    vec![
+        Clause::Source(IpAddr::V4(proxy::STRANGER_SOURCE).into()),
+        Clause::OutLink(Is::Other, "lo".to_owned()),
+        Clause::FromAddress(STRANGER_IPV4.into()),
+    ]
 }

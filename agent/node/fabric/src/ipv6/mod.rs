@@ -17,7 +17,7 @@ use network::nft::table::{Chain, Datum, Element, LOOPBACK, Set, Table};
 use network::nft::wire::Family;
 
 use crate::links::plan::Entry;
-use crate::model::Fabric;
+use crate::model::{Fabric, IpVersion, PublishedPort};
 
 /// The prefix of host addresses: a private range that spells "mini".
 const HOSTS: Ipv6Addr = Ipv6Addr::new(0xfd6d, 0x696e, 0x6900, 0, 0, 0, 0, 0);
@@ -43,6 +43,16 @@ pub(crate) fn part(fabric: &Fabric) -> Option<Fabric> {
         if !networks.contains_key(&service.published_by) {
             service.ports.clear();
         }
+        // The table of this part is built like that for IPv4, which must see no difference.
+        service.ports = service
+            .ports
+            .iter()
+            .filter(|port| port.answers(IpVersion::V6))
+            .map(|port| PublishedPort {
+                only: None,
+                ..*port
+            })
+            .collect();
 
         for backend in service
             .backends

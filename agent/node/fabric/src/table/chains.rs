@@ -308,7 +308,17 @@ fn balancing(fabric: &Fabric) -> [Chain; 2] {
         ]));
     }
     arriving.push(published.clone());
-    let sent = vec![vec![Clause::FollowDestination(VIPS)], unserved, published];
+    let mut sent = vec![vec![Clause::FollowDestination(VIPS)], unserved, published];
+    if !ipv6_ports(fabric).is_empty() {
+        let by_ipv4 = vec![
+            Clause::PortIn(IPV6_PORTS),
+            Clause::DestinationNot(network::FORWARDING_TARGETS.into()),
+            Clause::Accept,
+        ];
+        // The virtual addresses come first, because they answer on every port.
+        arriving.insert(1, by_ipv4.clone());
+        sent.insert(1, by_ipv4);
+    }
     [
         base_chain("balance", "nat", HookPoint::Prerouting, BALANCE, arriving),
         base_chain("balance-local", "nat", HookPoint::Output, BALANCE, sent),

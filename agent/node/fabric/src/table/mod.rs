@@ -13,13 +13,14 @@
 //! | a network's endpoints reach no other network's, and on an isolated one not each other | `arrive` -> `to-BRIDGE` |
 //! | a service has had no backend for a while ([`outages`](crate::outages)): refused at once | `arrive`, `send`, `balance`, `balance-local` -> `refuse` |
 //! | a port that is published on 127.0.0.1 is refused to everybody but the host itself | `balance` -> `refuse` |
+//! | a port that is published on `::` is balanced only for the IPv6 clients that this host forwards | `balance`, `balance-local` |
 //! | a connection gets its backend, by virtual address or by published port | `balance`, `balance-local` -> `vip-N`, `port-N`, N being the number of backends |
 //! | a backend that has just died refuses nothing: the client asks again and gets another | `forward`, `input` -> `shield` |
 //! | its address is not resolved either: hosts that have not heard of its death yet still send there | `arrive`, `leave` |
 //! | outsiders reach endpoints only through published ports; `internal` | `forward` |
 //! | so do hosts that have no slice of a network | `forward` -> `visitors` |
 //! | a reply loses its mark when it leaves | `leave` |
-//! | an endpoint that reaches itself, 127.0.0.1, the way out | `postrouting` |
+//! | an endpoint that reaches itself, forwarded clients, 127.0.0.1, the way out | `postrouting` |
 //!
 //! IPv6 adds two concerns: neighbour discovery passes (`arrive`); and a host masquerades outside
 //! requests that it forwards to another host (`postrouting`), because it can't tell which clients
@@ -51,7 +52,7 @@ use crate::ipv6::{self, Mirror};
 use crate::links::plan::{
     self, RETURN_MARK, RETURN_MASK, TRANSPORT_MASK, return_mark, return_marks,
 };
-use crate::model::{Fabric, Overlay};
+use crate::model::{Fabric, IpVersion, Overlay};
 use balance::Balance;
 
 /// The first chain for incoming packets.
@@ -87,6 +88,7 @@ const BACKENDS: &str = "backends";
 const TARGETS: &str = "targets";
 const REFUSED_VIPS: &str = "refused_vips";
 const PRIVATE_PORTS: &str = "private_ports";
+const IPV6_PORTS: &str = "ipv6_ports";
 const REFUSED_PORTS: &str = "refused_ports";
 const REFUSING: &str = "refusing";
 const SHIELDED: &str = "shielded";
@@ -114,6 +116,7 @@ pub(crate) fn of(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
                     .splice(0..0, chains::drop_vxlan_of_strangers(fabric)),
             ),
             FORWARD => drop(chain.rules.splice(0..0, chains::drop_forwarded_vxlan())),
+            LAST => chain.rules.insert(0, network::translate_proxied()),
             _ => {}
         }
     }
@@ -147,6 +150,10 @@ fn of_one_family(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
             &[Type::Protocol, Type::Port],
             private_ports(fabric),
         ));
+    }
+    let ipv6_ports = ipv6_ports(fabric);
+    if !ipv6_ports.is_empty() {
+        sets.push(set(IPV6_PORTS, &[Type::Protocol, Type::Port], ipv6_ports));
     }
     sets.extend(visitors::sets(fabric));
     sets.extend(peers(fabric));
@@ -319,8 +326,26 @@ fn zone(host: u32) -> u16 {
 /// Ports that only the host itself can reach.
 fn private_ports(fabric: &Fabric) -> impl Iterator<Item = Vec<Datum>> {
     let ports = fabric.services.values().flat_map(|service| &service.ports);
-    let private = ports.filter(|port| port.private);
+    let private = ports.filter(|port| port.private && port.answers(IpVersion::V4));
     private.map(|port| vec![Datum::Protocol(port.protocol), Datum::Port(port.published)])
+}
+
+/// Ports that only IPv6 clients can reach. The table for IPv4 balances them all the same, for the
+/// clients that this host forwards.
+fn ipv6_ports(fabric: &Fabric) -> BTreeSet<Vec<Datum>> {
+    let answering = |version| -> BTreeSet<_> {
+        fabric
+            .services
+            .values()
+            .flat_map(|service| &service.ports)
+            .filter(|port| port.answers(version))
+            .map(|port| (port.protocol, port.published))
+            .collect()
+    };
+    answering(IpVersion::V6)
+        .difference(&answering(IpVersion::V4))
+        .map(|(protocol, port)| vec![Datum::Protocol(*protocol), Datum::Port(*port)])
+        .collect()
 }
 
 fn set(

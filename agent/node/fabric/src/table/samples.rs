@@ -49,6 +49,7 @@ pub(crate) fn tcp(published: u16, target: u16) -> PublishedPort {
         published,
         target,
         private: false,
+        only: None,
     }
 }
 
@@ -95,6 +96,7 @@ pub(crate) fn three_hosts() -> Fabric {
             published: 5353,
             target: 53,
             private: false,
+            only: None,
         }],
         "front",
         &[],

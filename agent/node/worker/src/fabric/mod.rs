@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::Problem;
-use fabric::{Backend, Fabric, Host, Overlay, PublicKey, PublishedPort, Service};
+use fabric::{Backend, Fabric, Host, IpVersion, Overlay, PublicKey, PublishedPort, Service};
 use model::{
     Endpoint, EndpointState, Network, Peer, PortProtocol, PublishMode, Secret, ServiceEndpoints,
     Slice,
@@ -360,8 +360,14 @@ fn ports(service: &ServiceEndpoints) -> BTreeSet<PublishedPort> {
             },
             published: number(port.published)?,
             target: number(port.target)?,
-            // The managers admit no other address for a port of every node.
-            private: !port.host_ip.is_empty(),
+            // The managers admit no single address but a loopback one for a port of every node.
+            private: port
+                .address()
+                .is_some_and(|address| !address.is_unspecified()),
+            only: port.address().map(|address| match address {
+                std::net::IpAddr::V4(_) => IpVersion::V4,
+                std::net::IpAddr::V6(_) => IpVersion::V6,
+            }),
         })
     });
     published.collect()

@@ -154,10 +154,7 @@ impl NetworkProgrammer {
 impl State {
     /// Reserves the published ports, and releases all others.
     fn take_ports(&mut self, engine: &Engine, fabric: &Fabric) -> PortConflicts {
-        let services = fabric.services.values();
-        let wanted: BTreeSet<Port> = services
-            .flat_map(|service| service.ports.iter().map(reservations::of))
-            .collect();
+        let wanted = reservations::wanted(fabric);
         self.reservations.keep(&wanted);
         self.reservations.hold(engine.networks().of_node(), &wanted)
     }
@@ -283,6 +280,7 @@ mod tests {
             published,
             target: 80,
             private: false,
+            only: None,
         };
         let service = Service {
             ports: [port(80), port(81)].into(),

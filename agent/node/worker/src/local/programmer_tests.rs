@@ -95,6 +95,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
             published: PORT,
             target: 80,
             private: false,
+            only: None,
         }]
         .into(),
         published_by: NETWORK.to_owned(),

@@ -1,24 +1,42 @@
 //! Published ports that the kernel answers on, held by sockets that are bound and never listen: no
 //! process of this node can take one without noticing.
+//!
+//! The kernel can't translate IPv6 for tasks that have only IPv4. So the IPv6 socket of a port does
+//! take clients, and this process forwards them to the IPv4 side.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::Ipv6Addr;
 use std::os::fd::OwnedFd;
 
 use api::v1::Problem;
-use fabric::{PublishedPort, takeover};
-use network::{Error, Holder, Networks, Protocol};
+use fabric::{Fabric, IpVersion, PublishedPort, takeover};
+use network::{Error, ForwardedPort, Forwarder, Holder, Networks, Protocol};
 
 /// A port of this node.
 pub(super) type Port = (Protocol, u16);
 
-/// Further ports are only checked, and the kernel answers on them all the same. Holding a large
-/// range would use up the daemon's descriptors, and the ports for the node's own connections.
+/// The ports to hold, each with the address whose IPv6 clients it answers.
+pub(super) type Wanted = BTreeMap<Port, Option<Ipv6Addr>>;
+
+/// Further ports are only checked, and only the kernel answers on them. Holding a large range
+/// would use up the daemon's descriptors, and the ports for the node's own connections.
 const MAX_HELD: usize = 4096;
 
 /// The ports that are held.
 #[derive(Debug, Default)]
 pub(super) struct Reservations {
-    held: BTreeMap<Port, Vec<OwnedFd>>,
+    held: BTreeMap<Port, Reservation>,
+    /// It is started for the first port that needs it.
+    forwarder: Option<Forwarder>,
+}
+
+/// One port that is held.
+#[derive(Debug, Default)]
+struct Reservation {
+    ipv6: Option<Ipv6Addr>,
+    bound: Vec<OwnedFd>,
+    forwarded: Vec<ForwardedPort>,
 }
 
 /// Ports that others hold.
@@ -36,22 +54,45 @@ pub(super) fn of(port: &PublishedPort) -> Port {
     (port.protocol, port.published)
 }
 
+/// Returns the ports that a fabric publishes.
+pub(super) fn wanted(fabric: &Fabric) -> Wanted {
+    let mut wanted = Wanted::new();
+    for port in fabric.services.values().flat_map(|service| &service.ports) {
+        let ipv6 = wanted.entry(of(port)).or_default();
+        if port.answers(IpVersion::V6) {
+            *ipv6 = Some(if port.private {
+                Ipv6Addr::LOCALHOST
+            } else {
+                Ipv6Addr::UNSPECIFIED
+            });
+        }
+    }
+    wanted
+}
+
 impl Reservations {
-    /// Releases all other ports.
-    pub(super) fn keep(&mut self, wanted: &BTreeSet<Port>) {
-        self.held.retain(|port, _| wanted.contains(port));
+    /// Releases all other ports, and those that are wanted on another address.
+    pub(super) fn keep(&mut self, wanted: &Wanted) {
+        self.held
+            .retain(|port, held| wanted.get(port) == Some(&held.ipv6));
     }
 
     /// Holds these too; says which it can't.
-    pub(super) fn hold(&mut self, networks: &Networks, wanted: &BTreeSet<Port>) -> PortConflicts {
+    pub(super) fn hold(&mut self, networks: &Networks, wanted: &Wanted) -> PortConflicts {
         let mut taken = PortConflicts::default();
-        for port in wanted {
+        for (port, ipv6) in wanted {
             if self.held.contains_key(port) {
                 continue;
             }
-            match reserve(networks, *port) {
-                Ok(_) if self.held.len() >= MAX_HELD => drop(self.held.insert(*port, Vec::new())),
-                Ok(sockets) => drop(self.held.insert(*port, sockets)),
+            let (protocol, number) = *port;
+            match networks.hold_port(protocol, number, *ipv6) {
+                Ok(sockets) => {
+                    if let Err(error) = self.add(*port, *ipv6, sockets) {
+                        taken.warnings.push(format!(
+                            "published port {number}/{protocol} does not answer IPv6 clients: {error}"
+                        ));
+                    }
+                }
                 Err(error) => {
                     let holder = match &error {
                         Error::PortTaken { holder, .. } => holder.as_ref(),
@@ -75,6 +116,35 @@ impl Reservations {
         }
         taken
     }
+
+    fn add(
+        &mut self,
+        port: Port,
+        ipv6: Option<Ipv6Addr>,
+        mut sockets: Vec<OwnedFd>,
+    ) -> io::Result<()> {
+        if self.held.len() >= MAX_HELD {
+            sockets.clear();
+        }
+
+        let mut reservation = Reservation {
+            ipv6,
+            ..Reservation::default()
+        };
+        for socket in sockets {
+            if network::forward_target(&socket).is_none() {
+                reservation.bound.push(socket);
+                continue;
+            }
+            let forwarder = match &mut self.forwarder {
+                Some(forwarder) => forwarder,
+                none => none.insert(Forwarder::start()?),
+            };
+            reservation.forwarded.push(forwarder.add(socket)?);
+        }
+        self.held.insert(port, reservation);
+        Ok(())
+    }
 }
 
 /// The problem for a port that is already in use.
@@ -90,7 +160,8 @@ pub(super) fn problem((protocol, port): Port, holder: &str, services: Vec<String
 
 /// The proxy's ports that other processes hold, with the holder.
 pub(super) fn kept_from_proxy(networks: &Networks, ports: &BTreeSet<u16>) -> BTreeMap<u16, String> {
-    let holder = |port: &u16| match reserve(networks, (Protocol::Tcp, *port)) {
+    let hold = |port: u16| networks.hold_port(Protocol::Tcp, port, Some(Ipv6Addr::UNSPECIFIED));
+    let holder = |port: &u16| match hold(*port) {
         Err(Error::PortTaken {
             holder: Some(holder),
             ..
@@ -104,10 +175,6 @@ pub(super) fn kept_from_proxy(networks: &Networks, ports: &BTreeSet<u16>) -> BTr
 
 /// The proxy's process, as /proc names it.
 const PROXY: &str = "mini-ingress";
-
-fn reserve(networks: &Networks, (protocol, port): Port) -> Result<Vec<OwnedFd>, Error> {
-    networks.hold_port(protocol, port)
-}
 
 #[cfg(test)]
 mod tests {
@@ -131,7 +198,10 @@ mod tests {
         let busy_port = busy.local_addr().unwrap().port();
         let free_port = free.local_addr().unwrap().port();
         drop(free);
-        let wanted = BTreeSet::from([(Protocol::Tcp, busy_port), (Protocol::Udp, free_port)]);
+        let wanted = Wanted::from([
+            ((Protocol::Tcp, busy_port), None),
+            ((Protocol::Udp, free_port), None),
+        ]);
         let mut reservations = Reservations::default();
         let taken = reservations.hold(&networks, &wanted);
         assert!(taken.foreign.keys().eq([&(Protocol::Tcp, busy_port)]));
@@ -145,7 +215,7 @@ mod tests {
         let is_held = taken.foreign.is_empty() && taken.warnings.is_empty();
         assert!(is_held, "{taken:?}");
         assert!(TcpListener::bind(("127.0.0.1", busy_port)).is_err());
-        reservations.keep(&BTreeSet::from([(Protocol::Tcp, busy_port)]));
+        reservations.keep(&Wanted::from([((Protocol::Tcp, busy_port), None)]));
         assert!(UdpSocket::bind(("0.0.0.0", free_port)).is_ok());
         assert!(TcpListener::bind(("127.0.0.1", busy_port)).is_err());
     }

@@ -343,18 +343,31 @@ fn ports() {
         vec![
             ("ports: [80]", vec![ingress(0, 80)]),
             ("ports: [22:22]", vec![ingress(22, 22)]),
-            ("ports: ['0.0.0.0:22:22']", vec![ingress(22, 22)]),
+            (
+                "ports: ['0.0.0.0:22:22']",
+                vec![private("0.0.0.0", ingress(22, 22))],
+            ),
+            (
+                "ports: [{target: 22, host_ip: '::'}]",
+                vec![private("::", ingress(0, 22))],
+            ),
             (
                 "ports: ['127.0.0.1:22:22']",
                 vec![private("127.0.0.1", ingress(22, 22))],
             ),
             (
                 "ports: ['127.0.0.1:22:22', '[::1]:22:22']",
-                vec![private("127.0.0.1", ingress(22, 22))],
+                vec![
+                    private("127.0.0.1", ingress(22, 22)),
+                    private("::1", ingress(22, 22)),
+                ],
             ),
             (
                 "ports: ['0.0.0.0:22:22', '[::]:22:22']",
-                vec![ingress(22, 22)],
+                vec![
+                    private("0.0.0.0", ingress(22, 22)),
+                    private("::", ingress(22, 22)),
+                ],
             ),
             (
                 "ports: [{target: 53, published: 53, protocol: udp, host_ip: 10.0.0.7, mode: host}]",

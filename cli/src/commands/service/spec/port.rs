@@ -33,10 +33,7 @@ pub(crate) fn shown(port: &PortSpec) -> String {
     match port.published {
         0 => format!("{}/{protocol}", port.target),
         published => {
-            let address = match port.host_ip.as_str() {
-                "" => "*",
-                address => address,
-            };
+            let address = port.written_address().unwrap_or_else(|| "*".to_owned());
             format!("{address}:{published}->{}/{protocol}", port.target)
         }
     }
@@ -72,7 +69,8 @@ mod tests {
             }
         }
         check("80", Ok("80/tcp Ingress"));
-        check("0.0.0.0:8080:80", Ok("*:8080->80/tcp Ingress"));
+        check("0.0.0.0:8080:80", Ok("0.0.0.0:8080->80/tcp Ingress"));
+        check("[::]:8080:80", Ok("[::]:8080->80/tcp Ingress"));
         check(
             "8000-8001:90-91/udp",
             Ok("*:8000->90/udp Ingress, *:8001->91/udp Ingress"),

@@ -409,7 +409,7 @@ fn an_update_changes_what_was_given_and_nothing_else() {
         everything,
         "--publish-add 127.0.0.1:9:9 --publish-add [::1]:9:9",
         |spec| spec.endpoint.ports.len().to_string(),
-        "2",
+        "3",
     );
     check(
         everything,

@@ -193,6 +193,7 @@ impl Cluster {
             published: 8053,
             target: 53,
             private: false,
+            only: None,
         };
         let web: Service = samples::service(
             &[("front", "10.20.0.9")],

@@ -218,6 +218,7 @@ fn a_host_is_answered_by_its_own_endpoints_through_another_host() {
             published: 8080,
             target: 80,
             private: false,
+            only: None,
         }]
         .into(),
         published_by: "front".to_owned(),

@@ -179,6 +179,7 @@ fn the_table_of_three_hosts() {
     check(
         "chain postrouting",
         r#"type nat hook postrouting priority srcnat; policy accept;
+        ip saddr 127.127.0.1 oifname != "lo" snat to 240.0.0.1
         ip saddr . ip daddr @itself masquerade
         ip saddr 127.0.0.0/8 oifname @links masquerade
         oifname != @links oifname != "lo" ip saddr @outgoing masquerade"#,
@@ -377,6 +378,7 @@ fn fabrics() -> impl Strategy<Value = Fabric> {
             published,
             target,
             private: published == 1,
+            only: None,
         });
     let service = (
         proptest::option::of(2..6u8),
