@@ -59,6 +59,35 @@ impl RegistryArgs {
         invocation: &Invocation,
     ) -> Result<(), Failure> {
         let mut specs: Vec<&mut ServiceSpec> = specs.into_iter().collect();
+        let mut mounted: Vec<_> = specs.iter().map(|spec| stand_ins(spec)).collect();
+
+        let own = specs.iter_mut().map(|spec| &mut **spec);
+        let all = own.chain(mounted.iter_mut().flatten()).collect();
+        self.prepare_each(all, &with_stand_ins(running), resolve, invocation)?;
+
+        for (spec, mounted) in specs.into_iter().zip(mounted) {
+            for ServiceSpec { name, task, .. } in &mounted {
+                let auth = &task.container.registry_auth;
+                if auth.is_some() && *auth != spec.task.container.registry_auth {
+                    warn(&format!(
+                        "service {name}: nodes get only the credentials for the registry of the service's own image; if {} needs others, send it with `minictl push --cluster`",
+                        task.container.image
+                    ));
+                }
+            }
+            mount_images_of(spec, mounted);
+        }
+        Ok(())
+    }
+
+    /// Prepares the own image of each spec.
+    fn prepare_each(
+        &self,
+        mut specs: Vec<&mut ServiceSpec>,
+        running: &[ServiceSpec],
+        resolve: Resolve,
+        invocation: &Invocation,
+    ) -> Result<(), Failure> {
         let mut lookups: BTreeMap<String, Reference> = BTreeMap::new();
         for spec in &mut specs {
             let reference = reference(spec)?;
@@ -137,6 +166,52 @@ impl RegistryArgs {
 
         Ok(())
     }
+}
+
+/// Returns a spec for each image that a service mounts, as if another service ran that image. So
+/// the rules for the own image of a service hold for these too.
+fn stand_ins(spec: &ServiceSpec) -> Vec<ServiceSpec> {
+    let mut stand_ins = Vec::new();
+    for mount in &spec.task.container.mounts {
+        if let Some(image) = mount.image() {
+            let mut stand_in = ServiceSpec {
+                name: format!("{} at {}", spec.name, mount.target),
+                ..ServiceSpec::default()
+            };
+            image.clone_into(&mut stand_in.task.container.image);
+            stand_ins.push(stand_in);
+        }
+    }
+    stand_ins
+}
+
+fn with_stand_ins(specs: &[ServiceSpec]) -> Vec<ServiceSpec> {
+    let mounted = specs.iter().flat_map(stand_ins);
+    specs.iter().cloned().chain(mounted).collect()
+}
+
+/// Makes a service mount the images that its [`stand_ins`] have got.
+fn mount_images_of(spec: &mut ServiceSpec, stand_ins: Vec<ServiceSpec>) {
+    let mounts = spec.task.container.mounts.iter_mut();
+    for (mount, stand_in) in mounts
+        .filter(|mount| mount.image().is_some())
+        .zip(stand_ins)
+    {
+        mount.source = stand_in.task.container.image;
+    }
+}
+
+/// Gives a service the versions of the images that it mounts, as [`keep_version`] does for its own.
+pub(crate) fn keep_mounted_versions(
+    spec: &mut ServiceSpec,
+    running: &[ServiceSpec],
+) -> Result<(), Failure> {
+    let mut mounted = stand_ins(spec);
+    for stand_in in &mut mounted {
+        keep_version(stand_in, &with_stand_ins(running))?;
+    }
+    mount_images_of(spec, mounted);
+    Ok(())
 }
 
 /// Gives a service the version of its image that the stack runs. A service that is new to an image

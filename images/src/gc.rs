@@ -236,14 +236,17 @@ impl Store {
                 continue;
             };
             let reason = format!("container {container}");
-            for digest in [&record.image, &record.manifest] {
+            for digest in record
+                .images()
+                .flat_map(|image| [&image.image, &image.manifest])
+            {
                 mark(
                     &mut reachable.blobs,
                     parse_digest("snapshot", digest)?,
                     &reason,
                 );
             }
-            for chain in &record.layers {
+            for chain in record.images().flat_map(|image| &image.layers) {
                 mark(
                     &mut reachable.layers,
                     parse_digest("snapshot", chain)?,

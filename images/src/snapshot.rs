@@ -21,6 +21,9 @@ use crate::store::{Image, SnapshotRecord, StagingDir, Store, StoreError, StoreRe
 const MAX_LOWER: usize = 500;
 /// Longest string parameter of `fsconfig(2)`, including the final zero.
 const MAX_PARAMETER: usize = 256;
+/// The empty directory of a snapshot that lies on top of each mounted image. An overlay without a
+/// writable layer needs two others.
+const COVER: &str = "cover";
 
 /// The directories of an overlay mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +43,20 @@ impl Store {
     /// [`StoreError::Missing`] if a layer is missing, [`StoreError::TooManyLayers`], an existing
     /// snapshot for this container, or I/O errors. Then nothing is left.
     pub fn prepare(&self, container: &str, image: &Image) -> StoreResult<Snapshot> {
+        self.prepare_with_mounts(container, image, &[])
+    }
+
+    /// Works like [`prepare`](Self::prepare), and keeps the `mounted` images as long as the
+    /// snapshot, for [`mount_image`](Self::mount_image).
+    ///
+    /// # Errors
+    /// As [`prepare`](Self::prepare).
+    pub fn prepare_with_mounts(
+        &self,
+        container: &str,
+        image: &Image,
+        mounted: &[Image],
+    ) -> StoreResult<Snapshot> {
         let target = self.active_path(container);
         if !is_file_name(container) {
             return Err(StoreError::malformed(
@@ -47,19 +64,26 @@ impl Store {
                 format!("{container:?}"),
             ));
         }
-        let chain: Vec<String> = image.layers.iter().map(ToString::to_string).collect();
-        let (staging, Snapshot { lower, .. }) = self.stage_snapshot(&chain)?;
         let record = SnapshotRecord {
-            image: image.id.to_string(),
-            manifest: image.manifest.to_string(),
-            layers: chain,
+            mounted: mounted.iter().map(record_of).collect(),
+            ..record_of(image)
         };
+        let (staging, Snapshot { lower, .. }) = self.stage_snapshot(&record.layers)?;
+        if !mounted.is_empty() {
+            let cover = staging.path().join(COVER);
+            fs::create_dir(&cover).map_err(StoreError::io("create", &cover))?;
+            open_to_all(&cover)?;
+        }
         let path = staging.path().join("snapshot.json");
         fs::write(&path, to_json(&record)?).map_err(StoreError::io("write", &path))?;
 
         let _locked = self.lock()?;
         // Garbage collection may have removed them meanwhile.
-        if let Some(missing) = image.layers.iter().find(|layer| !self.has_layer(layer)) {
+        let mut layers = mounted
+            .iter()
+            .chain([image])
+            .flat_map(|image| &image.layers);
+        if let Some(missing) = layers.find(|layer| !self.has_layer(layer)) {
             return Err(StoreError::Missing {
                 object: format!("layer {missing}"),
             });
@@ -108,6 +132,30 @@ impl Store {
             upper: directory.join("upper"),
             work: directory.join("work"),
         }))
+    }
+
+    /// Mounts one of the images that the snapshot of a container keeps, by its ID. The mount is
+    /// read-only, and [detached](Snapshot::mount_detached).
+    ///
+    /// # Errors
+    /// [`StoreError::Missing`] if the snapshot doesn't have it, or I/O errors.
+    pub fn mount_image(&self, container: &str, id: &str) -> StoreResult<OwnedFd> {
+        let record = self.snapshot_record(container)?;
+        let image = record
+            .iter()
+            .flat_map(|record| &record.mounted)
+            .find(|mounted| mounted.image == id)
+            .ok_or_else(|| StoreError::Missing {
+                object: format!("image {id} of container {container}"),
+            })?;
+
+        let directory = self.active_path(container);
+        let overlay = Snapshot {
+            lower: self.lower(&image.layers)?,
+            upper: directory.join(COVER),
+            work: directory.join("work"),
+        };
+        overlay.mount_detached(true)
     }
 
     /// Deletes the writable layer of a container, if there is one.
@@ -343,6 +391,15 @@ fn assemble(
 
 fn by_descriptor(file: &File) -> io::Result<CString> {
     Ok(CString::new(format!("/proc/self/fd/{}", file.as_raw_fd()))?)
+}
+
+fn record_of(image: &Image) -> SnapshotRecord {
+    SnapshotRecord {
+        image: image.id.to_string(),
+        manifest: image.manifest.to_string(),
+        layers: image.layers.iter().map(ToString::to_string).collect(),
+        mounted: Vec::new(),
+    }
 }
 
 /// Sets the mode of the topmost directory of an overlay, whatever the umask is. Overlayfs shows its

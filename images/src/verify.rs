@@ -219,7 +219,7 @@ impl Store {
         for container in &options.running {
             if self
                 .snapshot_record(container)?
-                .is_some_and(|record| record.layers.contains(&chain))
+                .is_some_and(|record| record.images().any(|image| image.layers.contains(&chain)))
             {
                 return Ok(Some(container.clone()));
             }

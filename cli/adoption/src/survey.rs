@@ -195,7 +195,7 @@ impl Move<'_> {
         let mut mounts = Vec::new();
         for mount in &container.record.mounts {
             let data = match &mount.kind {
-                MountKind::Tmpfs { .. } => continue,
+                MountKind::Tmpfs { .. } | MountKind::Image { .. } => continue,
                 MountKind::Bind { source, .. } => Data::Path(source.clone()),
                 MountKind::Volume { name, .. } => match self.engine.volumes().get(name)? {
                     volume if volume.is_anonymous() => Data::AnonymousVolume {
@@ -254,7 +254,7 @@ impl Move<'_> {
                         // The task has ended, and its volume has moved to another node.
                         None => continue,
                     },
-                    MountKind::Tmpfs { .. } => continue,
+                    MountKind::Tmpfs { .. } | MountKind::Image { .. } => continue,
                 };
                 plan.refuse_other_mount(&source, data_root)
                     .map_err(|obstacle| Error::Neighbour(name.to_owned(), Box::new(obstacle)))?;

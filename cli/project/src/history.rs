@@ -9,7 +9,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use compose::{Project, Service};
-use engine::{Container, Engine, ErrorKind, Release, RunSpec};
+use engine::{Container, Engine, Release, RunSpec};
 use jiff::Timestamp;
 use model::ReleaseSnapshot;
 use orchestrator::release;
@@ -81,6 +81,9 @@ pub struct Version {
     pub(crate) hash: String,
     /// The ID of the image.
     pub image_id: String,
+    /// The IDs of the images that it mounts, by their targets.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) mounted_images: BTreeMap<PathBuf, String>,
     pub(crate) replicas: u64,
     /// The anonymous volumes, by the number of their replica.
     pub(crate) anonymous_volumes: BTreeMap<u64, Vec<Inherited>>,
@@ -152,7 +155,7 @@ impl Runner<'_> {
             if let Some(version) = target.versions.get(&service.name)
                 && !is_skipped(&target.project, service)
             {
-                self.use_image(service, &version.image_id)?;
+                self.use_images(service, &version.image_id, &version.mounted_images)?;
             }
         }
         self.keep_site_secrets(&mut project, &history[0].project);
@@ -224,23 +227,6 @@ impl Runner<'_> {
             }
         }
         versions
-    }
-
-    /// Makes a service run the image with this ID, also if its name now means another one.
-    fn use_image(&self, service: &mut Service, id: &str) -> Result<()> {
-        let images = self.engine.images();
-        let name = &service.spec.task.container.image;
-        match images.get(id) {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return Err(Error::Invalid(format!(
-                    "service {} ran a version of image {name} that has been removed since ({id:.19}); pull or build that again, and use `minictl up`",
-                    service.name
-                )));
-            }
-            found => drop(found?),
-        }
-        service.host.image_id = Some(id.to_owned());
-        Ok(())
     }
 
     /// An old certificate may have expired, and an old password may have been withdrawn.
@@ -402,6 +388,7 @@ fn versions(replicas: &[Container]) -> Versions {
         let version = versions.entry(service).or_insert_with(|| Version {
             hash: labels::get(container, labels::HASH).to_owned(),
             image_id: container.record.image_id.clone(),
+            mounted_images: crate::image::mounted_by(container),
             replicas: 0,
             anonymous_volumes: BTreeMap::new(),
         });
@@ -516,6 +503,7 @@ mod tests {
         let version = Version {
             hash: hash.to_owned(),
             image_id: "image".to_owned(),
+            mounted_images: BTreeMap::new(),
             replicas,
             anonymous_volumes: BTreeMap::new(),
         };

@@ -433,7 +433,7 @@ fn can_overlap(container: &Container) -> bool {
     let writes = writable.any(|mount| match &mount.kind {
         MountKind::Bind { source, .. } => source.extension().is_none_or(|ending| ending != "sock"),
         MountKind::Volume { .. } => true,
-        MountKind::Tmpfs { .. } => false,
+        MountKind::Tmpfs { .. } | MountKind::Image { .. } => false,
     });
     let has_own_address = spec.networks.iter().all(|attach| {
         matches!(attach, NetworkAttach::Network(on) if on.ip.is_none() && on.ip6.is_none() && on.mac.is_none())

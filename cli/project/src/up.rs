@@ -268,6 +268,7 @@ impl Runner<'_> {
             owners,
             has_tag_moved: named.as_ref() != Some(&image_id),
             image_id,
+            mounted_images: self.mounted_images(service)?,
         };
         Ok((template, volumes))
     }

@@ -328,7 +328,11 @@ impl Store {
             match self.snapshot_record(&container) {
                 _ if !exists(&container) => {}
                 Ok(Some(record)) => {
-                    users.entry(record.manifest).or_insert(container);
+                    for image in record.images() {
+                        users
+                            .entry(image.manifest.clone())
+                            .or_insert_with(|| container.clone());
+                    }
                 }
                 Ok(None) | Err(StoreError::Malformed { .. }) => {
                     return Err(StoreError::DamagedSnapshot { container });

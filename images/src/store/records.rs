@@ -68,6 +68,16 @@ pub(crate) struct SnapshotRecord {
     pub(crate) manifest: String,
     /// Chain ids, bottom first.
     pub(crate) layers: Vec<String>,
+    /// The other images whose files the container mounts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) mounted: Vec<SnapshotRecord>,
+}
+
+impl SnapshotRecord {
+    /// Returns the records of all images that the container needs.
+    pub(crate) fn images(&self) -> impl Iterator<Item = &SnapshotRecord> {
+        std::iter::once(self).chain(&self.mounted)
+    }
 }
 
 /// The fields of an image manifest (image-spec, manifest.md; Docker's schema 2) that the store

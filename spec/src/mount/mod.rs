@@ -24,7 +24,7 @@ pub enum MountError {
     /// These keys belong to another type of mount.
     #[error("{0} can't be used with this type of mount")]
     OtherType(&'static str),
-    /// A bind mount has no source.
+    /// A bind mount or the mount of an image has no source.
     #[error("source= is missing")]
     NoSource,
     /// The source of a bind mount is a relative path.
@@ -40,7 +40,7 @@ pub enum MountError {
     #[error("nothing can be mounted on / of the container; choose a directory")]
     RootTarget,
     /// The type is unknown.
-    #[error("the type {0:?} is not bind, volume or tmpfs")]
+    #[error("the type {0:?} is not bind, volume, tmpfs or image")]
     UnknownType(String),
     /// The driver is not `local`.
     #[error("volume driver {0:?} is not supported; use local")]
@@ -54,7 +54,7 @@ pub enum MountError {
     )]
     VolumeName(String),
     /// The subpath is absolute, or has `..`.
-    #[error("the subpath {0:?} must be a relative path within the volume")]
+    #[error("the subpath {0:?} must be a relative path within the volume or image")]
     Subpath(PathBuf),
     /// An anonymous volume has a subpath.
     #[error("a subpath needs a named volume, because an anonymous one is empty")]
@@ -86,7 +86,7 @@ pub struct MountSpec {
     /// `rprivate`, `rshared`, `rslave` or the three without `r`; `None` is `rprivate`.
     #[serde(default)]
     pub propagation: Option<String>,
-    /// The file or directory in a volume that is mounted; `None` for the whole volume.
+    /// The file or directory in a volume or an image that is mounted; `None` for all of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subpath: Option<PathBuf>,
 }
@@ -123,6 +123,14 @@ pub enum MountSource {
         mode: Option<u32>,
         /// Further options of the mount, such as `noexec` or `uid=1000`.
         options: Vec<String>,
+    },
+    /// The files of an image, which are always read-only.
+    Image {
+        /// The name or ID of the image.
+        name: String,
+        /// The ID of the image, if the caller has chosen one, whatever the name means by now.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        id: Option<String>,
     },
 }
 
@@ -203,16 +211,26 @@ impl MountSpec {
             .map_err(|why| ParseError::new("mount", text, why, MOUNT_EXAMPLE))
     }
 
-    /// Mounts only a part of the volume.
+    /// Mounts only a part of the volume or image.
     pub fn with_subpath(mut self, subpath: PathBuf) -> Result<MountSpec, MountError> {
         let leaves = subpath.is_absolute() || subpath.iter().any(|part| part == "..");
         match self.source {
             MountSource::Volume { name: None, .. } => return Err(MountError::AnonymousSubpath),
-            MountSource::Volume { .. } if leaves => return Err(MountError::Subpath(subpath)),
-            MountSource::Volume { .. } => self.subpath = Some(subpath),
-            _ => return Err(MountError::OtherType("a subpath")),
+            MountSource::Bind { .. } | MountSource::Tmpfs { .. } => {
+                return Err(MountError::OtherType("a subpath"));
+            }
+            _ if leaves => return Err(MountError::Subpath(subpath)),
+            MountSource::Volume { .. } | MountSource::Image { .. } => self.subpath = Some(subpath),
         }
         Ok(self)
+    }
+
+    /// Returns the ID or else the name of the image, if it mounts one.
+    pub fn image(&self) -> Option<&str> {
+        match &self.source {
+            MountSource::Image { name, id } => Some(id.as_ref().unwrap_or(name)),
+            _ => None,
+        }
     }
 
     /// Reads `--tmpfs`: `TARGET[:OPTIONS]`.
@@ -256,7 +274,7 @@ impl MountSpec {
 pub struct MountKeys {
     /// The type of the mount.
     pub kind: MountKind,
-    /// A path of the host, or the name of a volume.
+    /// A path of the host, or the name of a volume or an image.
     pub source: Option<String>,
     /// Where, in the container.
     pub target: String,
@@ -272,6 +290,8 @@ pub struct MountKeys {
     pub nocopy: bool,
     /// The part of a volume that is mounted, as in [`MountSpec::subpath`].
     pub subpath: Option<PathBuf>,
+    /// The part of an image that is mounted.
+    pub image_subpath: Option<PathBuf>,
     /// The labels of a new volume.
     pub labels: BTreeMap<String, String>,
     /// The driver options of a new volume.
@@ -294,6 +314,8 @@ pub enum MountKind {
     Volume,
     /// A file system in memory.
     Tmpfs,
+    /// The files of an image.
+    Image,
 }
 
 impl MountKeys {
@@ -319,6 +341,14 @@ impl MountKeys {
             (of_bind && kind != MountKind::Bind, "bind-*"),
             (of_volume && kind != MountKind::Volume, "volume-*"),
             (of_tmpfs && kind != MountKind::Tmpfs, "tmpfs-*"),
+            (
+                self.subpath.is_some() && kind == MountKind::Image,
+                "volume-*",
+            ),
+            (
+                self.image_subpath.is_some() && kind != MountKind::Image,
+                "image-*",
+            ),
             (has_source && kind == MountKind::Tmpfs, "source"),
         ];
         if let Some((_, keys)) = alien.iter().find(|(alien, _)| *alien) {
@@ -326,7 +356,8 @@ impl MountKeys {
         }
 
         let source = match (kind, self.source) {
-            (MountKind::Bind, None) => return Err(MountError::NoSource),
+            (MountKind::Bind | MountKind::Image, None) => return Err(MountError::NoSource),
+            (MountKind::Image, Some(name)) => MountSource::Image { name, id: None },
             (MountKind::Bind, Some(path)) if path.starts_with('/') => MountSource::Bind {
                 source: normal(Path::new(&path)),
                 create: self.create,
@@ -362,11 +393,11 @@ impl MountKeys {
         let mount = MountSpec {
             source,
             target,
-            read_only: self.read_only,
+            read_only: self.read_only || kind == MountKind::Image,
             propagation: self.propagation,
             subpath: None,
         };
-        match self.subpath {
+        match self.subpath.or(self.image_subpath) {
             Some(subpath) => mount.with_subpath(subpath),
             None => Ok(mount),
         }
@@ -382,6 +413,7 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, MountError>
                     "bind" => MountKind::Bind,
                     "volume" => MountKind::Volume,
                     "tmpfs" => MountKind::Tmpfs,
+                    "image" => MountKind::Image,
                     kind => {
                         return Err(MountError::UnknownType(kind.to_owned()));
                     }
@@ -402,6 +434,7 @@ fn read(text: &str, current_dir: Option<&Path>) -> Result<MountKeys, MountError>
                     return Err(MountError::UnknownDriver(driver.to_owned()));
                 }
             },
+            "image-subpath" => keys.image_subpath = Some(needed(&key, value)?.into()),
             "tmpfs-size" => keys.size = Some(needed(&key, value)?.parse::<ByteSize>()?),
             "tmpfs-mode" => keys.mode = Some(file_mode(&needed(&key, value)?)?),
             // Only used by Docker Desktop.

@@ -33,6 +33,7 @@ fn shown(spec: &MountSpec) -> String {
             mode.unwrap_or(0),
             options.join(",")
         ),
+        MountSource::Image { name, .. } => format!("image {name} {:?}", spec.subpath),
     };
     let access = if spec.read_only { "ro" } else { "rw" };
     let propagation = spec.propagation.as_deref().unwrap_or("-");
@@ -145,8 +146,26 @@ fn mounts_are_read() {
     check("type=volume,source=db", Err("target= is missing"));
     check(
         "type=npipe,source=a,target=/b",
-        Err("not bind, volume or tmpfs"),
+        Err("not bind, volume, tmpfs or image"),
     );
+    check(
+        "type=image,src=a:1,dst=/b,readonly=false",
+        Ok("image a:1 None on /b ro -"),
+    );
+    check(
+        "type=image,src=a,dst=/b,image-subpath=c",
+        Ok("image a Some(\"c\") on /b ro -"),
+    );
+    check(
+        "type=image,src=a,dst=/b,image-subpath=/c",
+        Err("relative path"),
+    );
+    check(
+        "type=image,src=a,dst=/b,volume-subpath=c",
+        Err("volume-* can't"),
+    );
+    check("type=image,dst=/b", Err("source= is missing"));
+    check("src=a,dst=/b,image-subpath=c", Err("image-* can't"));
     check("type=tmpfs,source=a,target=/b", Err("source can't be used"));
     check(
         "type=volume,tmpfs-size=1m,target=/b",

@@ -21,6 +21,7 @@ mod health;
 mod hints;
 mod https;
 mod image_archives;
+mod image_mounts;
 mod image_store;
 mod images;
 mod interrupted;

@@ -8,6 +8,7 @@ mod conditions;
 mod faults;
 mod gates;
 mod guides;
+mod image_mounts;
 mod life;
 mod names;
 mod results;

@@ -1,5 +1,6 @@
 //! Looks at the files of containers. Those of Docker are found through the root of a process.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -10,7 +11,7 @@ use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use sys::root::{Links, OFlag, Root};
 
-use crate::docker::{Container, Docker, Mount};
+use crate::docker::{Container, Docker, Image, Mount};
 use crate::error::Result;
 use crate::plan::own_files;
 
@@ -23,8 +24,22 @@ pub(crate) struct Files {
     pub(crate) directories: Vec<PathBuf>,
     /// At these paths of the host, this process finds other files than the container, or none.
     pub(crate) hidden: Vec<String>,
-    /// The image needs this much room in mini, which keeps the layers and their archives.
+    /// The image needs this much room in mini.
     pub(crate) image_bytes: u64,
+    /// The container mounts these images, by their names. Those that Docker has lost are missing.
+    #[serde(default)]
+    pub(crate) mounted_images: BTreeMap<String, MountedImage>,
+}
+
+/// Describes the image that the name in a mount means now.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct MountedImage {
+    pub(crate) id: String,
+    /// It needs this much room in mini.
+    pub(crate) bytes: u64,
+    /// It got its name after the container was created, which may thus have another one. Docker
+    /// doesn't report the ID of a mounted image.
+    pub(crate) is_newer: bool,
 }
 
 impl Files {
@@ -35,12 +50,25 @@ impl Files {
             .partition(|path| is_directory(container, path));
         let hidden = hidden_paths(docker, container);
         let image = docker.find_image(container.image_id())?;
-        let bytes = image.and_then(|image| image.bytes());
+
+        let mut mounted_images = BTreeMap::new();
+        for name in container.mounts().iter().filter_map(Mount::image) {
+            if let Some(image) = docker.find_image(name)? {
+                let mounted = MountedImage {
+                    bytes: room_for(&image),
+                    is_newer: !name.contains('@') && image.tagged_at() > container.created(),
+                    id: image.id,
+                };
+                mounted_images.insert(name.to_owned(), mounted);
+            }
+        }
+
         Ok(Files {
             changes,
             directories,
             hidden,
-            image_bytes: bytes.map_or(0, |bytes| 2 * bytes),
+            image_bytes: image.as_ref().map_or(0, room_for),
+            mounted_images,
         })
     }
 
@@ -48,6 +76,11 @@ impl Files {
     pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         self.changes.iter().chain(&self.directories)
     }
+}
+
+/// Returns the room for an image in mini, which keeps the layers and their archives.
+fn room_for(image: &Image) -> u64 {
+    image.bytes().map_or(0, |bytes| 2 * bytes)
 }
 
 fn is_directory(container: &Container, path: &Path) -> bool {

@@ -85,9 +85,12 @@ impl Report {
         sizes.insert(name.to_owned(), bytes);
     }
 
-    /// Notes the image of a container on `host`, and refuses mounts that can't be seen.
+    /// Notes the images of a container on `host`, and refuses mounts that can't be seen.
     pub(crate) fn files(&mut self, host: &str, container: &Container, files: &Files) {
         self.reserve(host, container.image_id(), files.image_bytes);
+        for image in files.mounted_images.values() {
+            self.reserve(host, &image.id, image.bytes);
+        }
         for path in &files.hidden {
             self.refuse(format!("{path} on {host} is not what Docker's container has there; dockerd must see the same files as this command"));
         }

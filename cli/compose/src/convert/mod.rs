@@ -13,6 +13,7 @@ mod hooks;
 mod host;
 mod https;
 mod jobs;
+mod image_mounts;
 mod links;
 mod mounts;
 pub(crate) mod names;
@@ -169,6 +170,7 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
     }
 
     links::connect(&mut made, notes)?;
+    image_mounts::connect(stack, &mut made);
     if !notes.on_host {
         protection::require_leases(made.iter_mut().map(|service| &mut service.spec).collect());
     }

@@ -240,14 +240,11 @@ impl Volumes {
             ("bind", MountKind::Bind),
             ("volume", MountKind::Volume),
             ("tmpfs", MountKind::Tmpfs),
+            ("image", MountKind::Image),
         ];
         let kind = fields.maybe("type", |view| match view.text()? {
-            "image" => Err(view.fault(
-                "an image can't be mounted: copy its files into the service's image with `COPY --from`",
-            )),
-            "cluster" | "npipe" => Err(view.fault(
-                "mounts of this type are not supported: use bind, volume or tmpfs",
-            )),
+            "cluster" | "npipe" => Err(view
+                .fault("mounts of this type are not supported: use bind, volume, tmpfs or image")),
             _ => view.choice(&kinds),
         })?;
         let source = fields.get("source");
@@ -271,6 +268,7 @@ impl Volumes {
             tmpfs_options: Vec::new(),
             directory_volume: None,
             files: None,
+            image_subpath: fields.or_default("image", image_subpath)?,
         };
         fields.get("x-backup");
         fields.get("x-replicate");
@@ -283,13 +281,20 @@ impl Volumes {
             return Err(view.fault("must have `target`, the path in the container"));
         }
         let Some(kind) = kind else {
-            return Err(view.fault("`type` must be bind, volume or tmpfs"));
+            return Err(view.fault("`type` must be bind, volume, tmpfs or image"));
         };
         mount.kind = kind as i32;
         match (kind, source) {
             (MountKind::Bind | MountKind::Files, Some(source)) => mount.source = source.string()?,
             (MountKind::Bind | MountKind::Files, None) => {
                 return Err(view.fault("must have `source`, the path on the node"));
+            }
+            (MountKind::Image, Some(source)) => {
+                mount.source = source.string()?;
+                mount.read_only = true;
+            }
+            (MountKind::Image, None) => {
+                return Err(view.fault("must have `source`, the name of the image"));
             }
             (MountKind::Volume, Some(source)) => self.name(&source, &mut mount)?,
             (MountKind::Tmpfs, Some(source)) => {
@@ -324,6 +329,13 @@ impl Volumes {
         mount.labels.extend(own);
         Ok(())
     }
+}
+
+fn image_subpath(view: &View<'_>) -> Result<Option<String>> {
+    let fields = view.fields()?;
+    let subpath = fields.maybe("subpath", View::string)?;
+    fields.finish()?;
+    Ok(subpath.filter(|subpath| !subpath.is_empty()))
 }
 
 fn volume(short: &str, view: &View<'_>, stack: &str, secrets: &mut Files<'_>) -> Result<Volume> {

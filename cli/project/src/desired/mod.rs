@@ -191,6 +191,8 @@ pub(crate) struct Template<'a> {
     pub(crate) image_id: String,
     /// Whether the name in the files means another image by now.
     pub(crate) has_tag_moved: bool,
+    /// The IDs of the images that it mounts, by their names.
+    pub(crate) mounted_images: BTreeMap<String, String>,
 }
 
 impl Template<'_> {
@@ -200,6 +202,11 @@ impl Template<'_> {
         let service = self.service;
         let name = container_name(project, service, number);
         let mut spec = self.configuration(&name)?;
+        for mount in &mut spec.container.mounts {
+            if let MountSource::Image { name, id } = &mut mount.source {
+                *id = self.mounted_images.get(name).cloned();
+            }
+        }
         let hash = hash(&spec);
         if self.has_tag_moved {
             let name = std::mem::replace(&mut spec.container.image, self.image_id.clone());
@@ -303,7 +310,11 @@ impl Template<'_> {
                 .labels
                 .insert(engine::DNSRR_LABEL.to_owned(), "true".to_owned());
         }
-        for mount in &mut container.mounts {
+        for mount in container
+            .mounts
+            .iter_mut()
+            .filter(|mount| mount.image().is_none())
+        {
             mount.subpath = subpaths.get(&mount.target).cloned();
         }
         for file in files(self.project, self.service, &self.salt)? {
@@ -423,6 +434,10 @@ fn hash(spec: &RunSpec) -> String {
         } = &mut mount.source
         {
             *made = VolumeSpec::default();
+        }
+        // Its ID counts, which a build or a rollback may have put in place of the name.
+        if let MountSource::Image { name, .. } = &mut mount.source {
+            name.clear();
         }
     }
     // For the other drivers, the derived fields say everything.

@@ -23,6 +23,7 @@ fn replica(keys: &str, number: u64) -> RunSpec {
     let project = project(keys);
     let template = Template {
         has_tag_moved: false,
+        mounted_images: BTreeMap::new(),
         project: &project,
         service: &project.services[1],
         directory: Path::new("/files"),

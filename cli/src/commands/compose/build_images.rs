@@ -63,12 +63,17 @@ impl Built {
         Some(id.to_string())
     }
 
-    /// Returns a project whose services and hooks run these images, wherever they name one.
+    /// Returns a project whose services, mounts and hooks have these images, if they name one.
     pub(super) fn pinned_in(&self, project: &Project) -> Project {
         let mut project = project.clone();
         for service in &mut project.services {
             if let Some(id) = self.id_of(image_of(service)) {
                 service.host.image_id = Some(id);
+            }
+            for mount in &mut service.spec.task.container.mounts {
+                if let Some(id) = mount.image().and_then(|name| self.id_of(name)) {
+                    mount.source = id;
+                }
             }
             for name in service
                 .host

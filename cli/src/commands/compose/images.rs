@@ -42,8 +42,8 @@ impl ImageArgs {
         dry_run: bool,
         caller: &Caller,
     ) -> Result<Built, Failure> {
-        let hooks = hook_images(services);
-        let services: Vec<&Service> = services.iter().copied().chain(&hooks).collect();
+        let further = further_images(services);
+        let services: Vec<&Service> = services.iter().copied().chain(&further).collect();
         let to_pull = self.to_pull(engine, &services);
 
         if dry_run {
@@ -179,8 +179,9 @@ pub(super) fn load_to_run(
     Ok((project, uploads))
 }
 
-/// For each `pre_start` hook with an image of its own: its service, as if that had this image.
-pub(super) fn hook_images(services: &[&Service]) -> Vec<Service> {
+/// For each image that a service mounts, and for each `pre_start` hook with an image of its own:
+/// the service, as if it had this image.
+pub(super) fn further_images(services: &[&Service]) -> Vec<Service> {
     let mut found = Vec::new();
     for &service in services {
         for image in service.host.pre_start.iter().flat_map(|hook| &hook.image) {
@@ -188,6 +189,19 @@ pub(super) fn hook_images(services: &[&Service]) -> Vec<Service> {
             other.spec.task.container.image = image.clone();
             other.host.build = None;
             found.push(other);
+        }
+
+        let mounts = &service.spec.task.container.mounts;
+        for image in mounts.iter().filter_map(model::MountSpec::image) {
+            // No registry is asked for the name of an image that is built here.
+            if users_of(image, services).all(|user| user.host.build.is_none()) {
+                let mut other = service.clone();
+                image.clone_into(&mut other.spec.task.container.image);
+                other.host.build = None;
+                other.host.platform = None;
+                other.host.image_id = None;
+                found.push(other);
+            }
         }
     }
     found

@@ -3,7 +3,7 @@
 use compose::Service;
 use engine::{Engine, Reference};
 
-use super::images::{hook_images, image_of, pull_all, report_each};
+use super::images::{further_images, image_of, pull_all, report_each};
 use crate::arguments::compose::images::PullArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::Outcome;
@@ -13,10 +13,10 @@ pub(super) fn pull(args: &PullArgs, source: &ProjectSource, invocation: &Invocat
     let project = source.load_for_images(&args.services)?;
     let services = project::select(&project, &args.services, args.include_deps)?;
     let engine = invocation.engine()?;
-    let hooks = hook_images(&services);
+    let further = further_images(&services);
     let (services, skipped): (Vec<_>, Vec<_>) = services
         .into_iter()
-        .chain(&hooks)
+        .chain(&further)
         .partition(|one| args.pulls(&engine, one));
     if !args.quiet {
         report_each(&skipped, "Skipped");

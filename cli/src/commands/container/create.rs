@@ -71,6 +71,22 @@ fn with_image(engine: &Engine, request: &Request) -> Result<Container, engine::E
     let mut spec = request.spec.clone();
     let image = spec.container.image.clone();
     spec.pull = PullPolicy::Never;
+    for name in spec
+        .container
+        .mounts
+        .iter()
+        .filter_map(|mount| mount.image())
+    {
+        let must_pull = match request.spec.pull {
+            PullPolicy::Never => false,
+            PullPolicy::Missing => engine.images().id_of(name)?.is_none(),
+            PullPolicy::Always => true,
+        };
+        if must_pull {
+            pull::fetch(engine, name, None, &progress)?;
+        }
+    }
+
     match request.spec.pull {
         PullPolicy::Never => return engine.containers().create(&spec),
         PullPolicy::Always => {}

@@ -175,7 +175,7 @@ fn mount_name(kind: &MountKind, full: bool) -> Option<String> {
             let source = source.display().to_string();
             Some(if full { source } else { ellipsis(&source, 15) })
         }
-        MountKind::Volume { name, .. } => Some(if full {
+        MountKind::Volume { name, .. } | MountKind::Image { name, .. } => Some(if full {
             name.clone()
         } else {
             ellipsis(name, 15)

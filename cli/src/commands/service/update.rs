@@ -63,7 +63,7 @@ impl Args {
 
     /// Whether a registry is asked for the digest of a new image.
     fn resolves_image(&self) -> bool {
-        self.changes.image.is_some() && !self.no_resolve_image
+        self.changes.names_image() && !self.no_resolve_image
     }
 }
 
@@ -99,6 +99,14 @@ pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
                 .placement
                 .platforms
                 .clone_from(&prepared.placement.platforms);
+            for mount in &mut spec.task.container.mounts {
+                let mut resolved = prepared.container.mounts.iter();
+                if let Some(resolved) = resolved.find(|resolved| resolved.target == mount.target)
+                    && mount.image().and(resolved.image()).is_some()
+                {
+                    mount.source.clone_from(&resolved.source);
+                }
+            }
         }
         if let Some(auth) = &prepared.container.registry_auth {
             spec.task.container.registry_auth = Some(auth.clone());

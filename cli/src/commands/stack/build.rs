@@ -1,6 +1,8 @@
 //! Builds the images of a stack's services that have `build` and no `image`, and pushes them to the
 //! cluster. They get no names on this host, where another deployment could use or move those.
 
+use std::collections::BTreeMap;
+
 use compose::{Project, Service};
 use engine::{Platform, Reference};
 use model::pinning::pin;
@@ -24,6 +26,7 @@ pub(crate) fn build(
     let engine = invocation.engine_for_upload()?;
     let built = build_all(&engine, project, &services, &options(), &invocation.caller)?;
 
+    let mut pinned = BTreeMap::new();
     for spec in &mut stack.services {
         let Some(service) = services.iter().find(|own| own.spec.name == spec.name) else {
             continue;
@@ -44,6 +47,15 @@ pub(crate) fn build(
             &image.id,
             &[model::Platform { os, architecture }],
         );
+        pinned.insert(name, spec.task.container.image.clone());
+    }
+
+    for spec in &mut stack.services {
+        for mount in &mut spec.task.container.mounts {
+            if let Some(image) = mount.image().and_then(|name| pinned.get(name)) {
+                mount.source.clone_from(image);
+            }
+        }
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use super::files::{DataFiles, Sender};
 use crate::arguments::reach::Reach;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use crate::registry::{RegistryArgs, Resolve, keep_version, resolve};
+use crate::registry::{RegistryArgs, Resolve, keep_mounted_versions, keep_version, resolve};
 
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
@@ -285,11 +285,22 @@ fn keep_versions(
 
     for service in &mut spec.services {
         let container = &service.task.container;
-        let is_asked = container.pull == "always"
-            || pulled.contains(sources.short_name(&service.name))
-            || own_images.contains(&&container.image);
-        if !is_asked {
+        let is_asked =
+            container.pull == "always" || pulled.contains(sources.short_name(&service.name));
+        if is_asked {
+            continue;
+        }
+
+        let is_own = |image: &str| own_images.iter().any(|own| *own == image);
+        let mounts_own = container
+            .mounts
+            .iter()
+            .any(|mount| mount.image().is_some_and(is_own));
+        if !is_own(&container.image) {
             keep_version(service, running)?;
+        }
+        if !mounts_own {
+            keep_mounted_versions(service, running)?;
         }
     }
     Ok(())

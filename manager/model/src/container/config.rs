@@ -233,6 +233,7 @@ impl MountSpec {
             external: _,
             directory_volume,
             files,
+            image_subpath,
         } = self;
         let is_copy = self.kind() == MountKind::Files;
         let subpath = files.as_ref().and_then(|files| files.subpath.as_ref());
@@ -240,6 +241,7 @@ impl MountSpec {
             kind: match self.kind() {
                 MountKind::Bind => mount::MountKind::Bind,
                 MountKind::Volume => mount::MountKind::Volume,
+                MountKind::Image => mount::MountKind::Image,
                 MountKind::Tmpfs | MountKind::Files => mount::MountKind::Tmpfs,
             },
             source: some(source).filter(|_| !is_copy),
@@ -250,6 +252,7 @@ impl MountSpec {
             create: *create_source,
             nocopy: *no_copy,
             subpath: subpath.filter(|_| !is_copy).map(Into::into),
+            image_subpath: image_subpath.as_ref().map(Into::into),
             labels: match directory_volume {
                 Some(_) => Default::default(),
                 None => labels.clone(),
@@ -303,6 +306,12 @@ impl From<mount::MountSpec> for MountSpec {
                 tmpfs_options: options,
                 ..common
             },
+            MountSource::Image { name, id } => MountSpec {
+                kind: MountKind::Image.into(),
+                source: id.unwrap_or(name),
+                image_subpath: mount.subpath.map(|subpath| subpath.display().to_string()),
+                ..common
+            },
         }
     }
 }
@@ -330,6 +339,7 @@ mod tests {
             "source=data-{{.Task.Slot}},target=/d,volume-nocopy,volume-label=a=b",
             "target=/d,volume-opt=type=tmpfs,volume-opt=device=tmpfs",
             "type=tmpfs,target=/t,tmpfs-size=64m,tmpfs-mode=1770",
+            "type=image,source=tools:2,target=/t,image-subpath=bin",
         ] {
             let mount = mount::MountSpec::parse_mount(text, None).expect(text);
             let sent = MountSpec::from(mount.clone());

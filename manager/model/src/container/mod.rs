@@ -157,16 +157,22 @@ impl ContainerSpec {
         self.mounts.iter().find(|mount| match mount.kind() {
             MountKind::Bind => !mount.read_only && !mount.source.ends_with(".sock"),
             MountKind::Volume => !mount.read_only && !mount.source.is_empty(),
-            MountKind::Tmpfs | MountKind::Files => false,
+            MountKind::Tmpfs | MountKind::Files | MountKind::Image => false,
         })
     }
 
-    /// Returns the images that a node needs for the container: its own, and those that carry the
-    /// files of its project.
+    /// Returns the images that a node needs for the container: those that it
+    /// [names](Self::named_images), and those that carry the files of its project.
     pub fn images(&self) -> impl Iterator<Item = &str> {
         let of_files = self.mounts.iter();
         let of_files = of_files.filter_map(|mount| mount.files.as_ref()?.image());
-        std::iter::once(self.image.as_str()).chain(of_files)
+        self.named_images().chain(of_files)
+    }
+
+    /// Returns the container's own image, and those that it mounts.
+    pub fn named_images(&self) -> impl Iterator<Item = &str> {
+        let mounted = self.mounts.iter().filter_map(MountSpec::image);
+        std::iter::once(self.image.as_str()).chain(mounted)
     }
 }
 
@@ -199,8 +205,8 @@ pub struct MountSpec {
     /// The kind of the mount.
     #[prost(enumeration = "MountKind", tag = "1")]
     pub kind: i32,
-    /// A path of the node, or the name of a volume. The name may contain `{{.Task.Slot}}`, for one
-    /// volume per slot.
+    /// A path of the node, an image, or the name of a volume. That name may contain
+    /// `{{.Task.Slot}}`, for one volume per slot.
     #[prost(string, tag = "2")]
     pub source: String,
     /// Path in the container.
@@ -247,9 +253,17 @@ pub struct MountSpec {
     /// The files of the project that it shows, or with which its volume starts.
     #[prost(message, optional, tag = "16")]
     pub files: Option<ProjectFiles>,
+    /// The file or directory of an image that is mounted; `None` for all of it.
+    #[prost(string, optional, tag = "70")]
+    pub image_subpath: Option<String>,
 }
 
 impl MountSpec {
+    /// Returns the name of the image, if it mounts one.
+    pub fn image(&self) -> Option<&str> {
+        (self.kind() == MountKind::Image).then_some(&self.source)
+    }
+
     /// Returns whether both mounts show the same volume or path, and the same part of that.
     pub fn has_source_of(&self, other: &MountSpec) -> bool {
         self.source == other.source && self.subpath() == other.subpath()
@@ -282,7 +296,7 @@ impl MountSpec {
             (!is_system_path(&path)).then(|| path.display().to_string())
         };
         match self.kind() {
-            MountKind::Tmpfs | MountKind::Files => None,
+            MountKind::Tmpfs | MountKind::Files | MountKind::Image => None,
             MountKind::Bind => path(&self.source),
             MountKind::Volume => {
                 // Invalid options are refused when the service is checked.
@@ -309,6 +323,8 @@ pub enum MountKind {
     Tmpfs = 2,
     /// Read-only [files of the project](MountSpec::files), of which each node gets a copy.
     Files = 3,
+    /// The read-only files of an image.
+    Image = 4,
 }
 
 /// A health check, as in Docker. Fields that are 0 use the default.

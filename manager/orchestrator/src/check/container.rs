@@ -126,8 +126,11 @@ pub(super) fn project_files(container: &ContainerSpec) -> Result<(), ValidationE
                     && mount.driver_options.is_empty()
                     && files.image().is_none_or(is_of_cluster)
             }
-            (MountKind::Bind | MountKind::Tmpfs, Some(_)) | (MountKind::Files, None) => false,
-            (MountKind::Bind | MountKind::Tmpfs | MountKind::Volume, None) => true,
+            (MountKind::Bind | MountKind::Tmpfs | MountKind::Image, Some(_))
+            | (MountKind::Files, None) => false,
+            (MountKind::Bind | MountKind::Tmpfs | MountKind::Volume | MountKind::Image, None) => {
+                true
+            }
         };
         if !is_valid {
             return Err(ValidationError::ProjectFiles(mount.target.clone()));

@@ -224,7 +224,14 @@ pub fn known_sources(view: &View, reference: &str, asker: &Node) -> (Origin, Vec
     // platforms.
     let revisions = view.revisions().iter();
     let holders = revisions
-        .filter(|revision| reference.contains('@') && revision.task.container.image == reference)
+        .filter(|revision| {
+            reference.contains('@')
+                && revision
+                    .task
+                    .container
+                    .named_images()
+                    .any(|image| image == reference)
+        })
         .flat_map(|revision| {
             let tasks = view.tasks_of(&revision.service_id);
             tasks.filter(move |task| task.revision == revision.number)

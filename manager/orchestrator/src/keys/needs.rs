@@ -292,9 +292,19 @@ impl RequiredAllowances<'_> {
     fn credentials(&mut self, service: &str, new: &ContainerSpec) {
         if let Some(known) = self.stack.view.services().named(service) {
             let old = &known.spec.task.container;
-            let name = repository(&new.image);
             let inherits = old.registry_auth.is_some() && new.registry_auth.is_none();
-            self.add_unless(!inherits || repository(&old.image) == name, "image", &name);
+            let own = repository(&new.image);
+            // The credentials are for the registry of the service's own image.
+            self.add_unless(!inherits || repository(&old.image) == own, "image", &own);
+            for name in new
+                .mounts
+                .iter()
+                .filter_map(MountSpec::image)
+                .map(repository)
+            {
+                let is_known = old.named_images().any(|old| repository(old) == name);
+                self.add_unless(!inherits || is_known, "image", &name);
+            }
         }
     }
 
@@ -499,6 +509,7 @@ impl RequiredAllowances<'_> {
             tmpfs_mode: _,
             create_source: _,
             not_recursive: _,
+            image_subpath: _,
             directory_volume,
             files,
         } = mount;
@@ -525,6 +536,7 @@ impl RequiredAllowances<'_> {
                     !external && driver_options.is_empty() && self.stack.has_volume(source);
                 self.add_unless(source.is_empty() || is_own, "volume", source);
             }
+            MountKind::Image => self.image(source),
             MountKind::Tmpfs | MountKind::Files => {}
         }
 

@@ -126,7 +126,8 @@ impl<'a> Owner<'a> {
                 .any(|other| other != self.name && other.len() >= self.name.len() && fits(other))
             && !self
                 .others()
-                .any(|spec| repository(&spec.task.container.image) == name)
+                .flat_map(|spec| spec.task.container.named_images())
+                .any(|image| repository(image) == name)
     }
 
     /// Whether the stack may run images of this repository. Nodes run an image that they already
@@ -145,7 +146,10 @@ impl<'a> Owner<'a> {
         let mut others = self.others().map(|spec| &spec.task.container);
         !is_id
             && !others.any(|container| {
-                container.registry_auth.is_some() && repository(&container.image) == name
+                container.registry_auth.is_some()
+                    && container
+                        .named_images()
+                        .any(|image| repository(image) == name)
             })
     }
 

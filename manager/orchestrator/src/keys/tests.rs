@@ -42,6 +42,7 @@ let ports = &mut service.endpoint.ports;
         "config" => container.configs.push(with(|file: &mut FileReference| file.source = value)),
         "bind" => container.mounts.push(mount(MountKind::Bind, value)),
         "volume" => container.mounts.push(mount(MountKind::Volume, value)),
+        "mounted" => container.mounts.push(mount(MountKind::Image, value)),
         "tmpfs" => container.mounts.push(MountSpec { tmpfs_options: vec![value], ..mount(MountKind::Tmpfs, String::new()) }),
         "ro" => container.mounts[0].read_only = true,
         "external" => container.mounts[0].external = true,
@@ -152,6 +153,10 @@ name=shop_eu_db -> volume=shop_eu_db.1.data-49f653fe
     image=cluster.local/shop-shared:2 -> image=cluster.local/shop-shared
     image=index.docker.io/acme/private@sha256:00 auth -> image=acme/private
     image=3f -> image=3f
+    mounted=nginx mounted=cluster.local/shop-assets ->
+    mounted=cluster.local/blog-web mounted=3f -> image=3f image=cluster.local/blog-web
+    mounted=acme/private mounted=localhost/a -> image=acme/private registry=localhost
+    name=shop_api image=example.org/api mounted=example.org/api:1 mounted=example.org/b -> image=example.org/b
     image=bank-web:1 -> image=bank-web
     image=127.0.0.1:5000/a -> registry=127.0.0.1:5000
     image=localhost/a -> registry=localhost

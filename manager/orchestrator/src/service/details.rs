@@ -364,7 +364,12 @@ fn mounts(mounts: &[MountSpec]) -> Vec<String> {
             };
             let volume = mount.directory_volume.as_ref();
             let volume = volume.map_or(String::new(), |name| format!(" (as volume {name})"));
-            format!("{}:{}{mode}{device}{volume}", mount.source, mount.target)
+            let part = mount.image_subpath.as_ref();
+            let part = part.map_or(String::new(), |path| format!(" (only {path})"));
+            format!(
+                "{}:{}{mode}{device}{volume}{part}",
+                mount.source, mount.target
+            )
         })
         .collect()
 }

@@ -117,14 +117,20 @@ pub(crate) fn upcoming_images<'a>(
         holders.iter().any(|node| node.id == node_id)
     });
     let users = users.chain(held.flat_map(|(group, _)| group.users));
-    users.map(|user| user.service.spec.task.container.image.as_str())
+    users.flat_map(|user| user.service.spec.task.container.named_images())
 }
 
-/// Returns only those parts of a service's container that are needed to pull its image.
+/// Returns only those parts of a service's container that are needed to pull its images.
 fn image_of(service: &Service) -> ContainerSpec {
     let container = &service.spec.task.container;
     ContainerSpec {
         image: container.image.clone(),
+        mounts: container
+            .mounts
+            .iter()
+            .filter(|mount| mount.image().is_some())
+            .cloned()
+            .collect(),
         pull: container.pull.clone(),
         registry_auth: container.registry_auth.clone(),
         ..ContainerSpec::default()

@@ -25,6 +25,8 @@ struct Fields {
     id: String,
     image: String,
     #[serde(default)]
+    created: Option<jiff::Timestamp>,
+    #[serde(default)]
     name: String,
     #[serde(default)]
     state: State,
@@ -101,6 +103,10 @@ impl Container {
 
     pub(crate) fn image_id(&self) -> &str {
         &self.fields.image
+    }
+
+    pub(crate) fn created(&self) -> Option<jiff::Timestamp> {
+        self.fields.created
     }
 
     /// Returns the tag, digest or ID by which the image was named when the container was created.
@@ -196,9 +202,11 @@ impl Container {
         &self.fields.mounts
     }
 
-    /// Returns the mounts whose files outlive the container, which are all but those of a tmpfs.
+    /// Returns the mounts with files of the host, which are all but those of a tmpfs or an image.
     pub(crate) fn lasting_mounts(&self) -> impl Iterator<Item = &Mount> {
-        self.mounts().iter().filter(|mount| !mount.is_tmpfs())
+        self.mounts()
+            .iter()
+            .filter(|mount| !mount.is_tmpfs() && mount.image().is_none())
     }
 
     /// Returns whether the container can write to a volume or to a directory of the host.

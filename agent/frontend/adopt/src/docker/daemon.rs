@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use bollard_stubs::models::SwarmSpecOrchestration;
+use jiff::Timestamp;
 use serde::Deserialize;
 
 /// Holds the answer to `GET /version`.
@@ -93,9 +94,22 @@ impl Info {
 pub(crate) struct Image {
     pub(crate) id: String,
     size: Option<i64>,
+    #[serde(default)]
+    metadata: ImageMetadata,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct ImageMetadata {
+    last_tag_time: Option<Timestamp>,
 }
 
 impl Image {
+    /// Returns when the image was last pulled, built or tagged, if Docker knows that.
+    pub(crate) fn tagged_at(&self) -> Option<Timestamp> {
+        self.metadata.last_tag_time
+    }
+
     /// Returns the size of the image, if Docker knows it.
     pub(crate) fn bytes(&self) -> Option<u64> {
         u64::try_from(self.size?).ok()

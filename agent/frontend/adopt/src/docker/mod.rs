@@ -16,6 +16,7 @@ mod tests;
 
 pub(crate) use self::client::{Docker, load_image};
 pub(crate) use self::container::{Container, ListedContainer};
+pub(crate) use self::daemon::Image;
 pub(crate) use self::mount::{Mount, MountSpec};
 pub(crate) use self::network::Network;
 pub(crate) use self::service::{Attachment, Mode, Port, ServiceSpec, SwarmService};
@@ -25,3 +26,11 @@ pub(crate) use self::swarm::{Node, StoredFile, StoredFileSpec};
 pub(crate) const STACK_LABEL: &str = "com.docker.stack.namespace";
 /// This label of a task's container has the ID of its service.
 pub(crate) const SERVICE_ID_LABEL: &str = "com.docker.swarm.service.id";
+
+/// Returns whether the name of the image with this ID is a tag, rather than a digest or that ID.
+pub(crate) fn is_tag(name: &str, id: &str) -> bool {
+    let is_id = id
+        .trim_start_matches("sha256:")
+        .starts_with(name.trim_start_matches("sha256:"));
+    !is_id && !name.contains('@')
+}

@@ -31,13 +31,21 @@ impl Mount {
         self.kind() == "tmpfs"
     }
 
+    /// Returns the name of the image, if it mounts one.
+    pub(crate) fn image(&self) -> Option<&str> {
+        self.point
+            .name
+            .as_deref()
+            .filter(|_| self.kind() == "image")
+    }
+
     pub(crate) fn is_writable(&self) -> bool {
         self.point.rw == Some(true)
     }
 
-    /// Returns the name of the mounted volume. A bind mount and a tmpfs have none.
+    /// Returns the name of the mounted volume. Other mounts have none.
     pub(crate) fn name(&self) -> Option<&str> {
-        self.point.name.as_deref()
+        self.point.name.as_deref().filter(|_| self.is_volume())
     }
 
     /// Returns the mounted path of the host.
@@ -81,8 +89,9 @@ impl MountSpec {
         }
     }
 
-    pub(crate) fn is_tmpfs(&self) -> bool {
-        self.kind == "tmpfs"
+    /// Returns whether the mount is a tmpfs or an image, and so has no data of the host.
+    pub(crate) fn is_self_contained(&self) -> bool {
+        self.kind == "tmpfs" || self.kind == "image"
     }
 
     /// Returns the path of the host or the name of the volume. An anonymous volume has neither.

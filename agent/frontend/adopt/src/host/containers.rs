@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine::{Container, Engine, HealthStatus, LogOptions, NetworkSpec, RunSpec, Stdio};
+use spec::mount::MountSource;
 use spec::network::{DEFAULT_NETWORK, NetworkAttach};
 use spec::restart::RestartPolicy;
 use sys::parallel::in_parallel;
 
 use super::plan::{Group, Member};
-use crate::docker::{Docker, load_image};
+use crate::docker::{self, Docker, load_image};
 use crate::error::{Result, fail};
 use crate::mover::{SETTLING, wait};
 use crate::volumes::is_from;
@@ -63,9 +64,9 @@ impl Containers<'_> {
         }
         for member in group.waves().concat() {
             if (self.role == Role::Final || member.was_running()) && self.find(member)?.is_none() {
-                self.engine
-                    .containers()
-                    .create(&self.spec(member, self.image(member, docker)?))?;
+                let mut spec = self.spec(member, self.image(member, docker)?);
+                self.copy_mounted_images(member, docker, &mut spec)?;
+                self.engine.containers().create(&spec)?;
             }
         }
         Ok(())
@@ -95,6 +96,29 @@ impl Containers<'_> {
             }
             None => Ok(id),
         }
+    }
+
+    /// Copies the images that a member mounts, and puts their IDs into its spec. As with its own
+    /// image, a tag of another image in mini is left alone.
+    fn copy_mounted_images(
+        &self,
+        member: &Member,
+        docker: &Docker,
+        spec: &mut RunSpec,
+    ) -> Result<()> {
+        let images = self.engine.images();
+        for mount in &mut spec.container.mounts {
+            if let MountSource::Image { name, id } = &mut mount.source
+                && let Some(theirs) = member.mounted_images.get(name)
+            {
+                let copy = load_image(self.engine, theirs, || docker.save(theirs))?;
+                if docker::is_tag(name, theirs) && images.id_of(name)?.is_none() {
+                    images.tag(&copy, name)?;
+                }
+                *id = Some(copy);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the name that a container or a network of Docker has in this set.

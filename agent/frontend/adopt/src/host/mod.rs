@@ -268,10 +268,7 @@ impl<'a> Host<'a> {
             return Ok(None);
         };
         let id = container.image_id();
-        let is_id = id
-            .trim_start_matches("sha256:")
-            .starts_with(name.trim_start_matches("sha256:"));
-        if is_id || name.contains('@') {
+        if !docker::is_tag(name, id) {
             return Ok(None);
         }
         let tagged = self.context.docker.find_image(name)?;

@@ -67,6 +67,9 @@ pub(super) struct Member {
     pub(super) request: Value,
     pub(super) spec: RunSpec,
     pub(super) tag: Option<String>,
+    /// This maps the name of each mounted image to its ID in Docker.
+    #[serde(default)]
+    pub(super) mounted_images: BTreeMap<String, String>,
     /// The container listens on these TCP ports when it is ready.
     pub(super) listens: BTreeSet<u16>,
     /// These paths of the container's layer had changed when the plan was made.
@@ -343,6 +346,7 @@ impl Survey {
             request,
             spec,
             tag: container.tag.clone(),
+            mounted_images: mounted_images(container, report),
             listens,
             changes: container.files.paths().cloned().collect(),
             needs: self.needs(container),
@@ -371,6 +375,34 @@ impl Survey {
             }
         }
     }
+}
+
+/// Plans the images that a container mounts, in the form of [`Member::mounted_images`].
+fn mounted_images(container: &Observed, report: &mut Report) -> BTreeMap<String, String> {
+    let name = container.name();
+    let mut ids = BTreeMap::new();
+    for mount in container.inspect.mounts() {
+        let Some(image) = mount.image() else {
+            continue;
+        };
+        let Some(found) = container.files.mounted_images.get(image) else {
+            report.refuse(format!("{name} mounts the image {image}, which Docker no longer has; pull or build it again"));
+            continue;
+        };
+
+        if container.inspect.spec_of(mount).is_none() {
+            report.refuse(format!("{name} has the image {image} from --volumes-from, and Docker doesn't say which part of it; give it a --mount of its own"));
+        }
+        if found.is_newer {
+            report.lose(Loss::Files, format!("{name} gets the image that is called {image} now, which was pulled or tagged after the container was created"));
+        }
+        report.line(
+            "image",
+            format!("{image}: mounted by {name} at {}", mount.target().display()),
+        );
+        ids.insert(image.to_owned(), found.id.clone());
+    }
+    ids
 }
 
 fn network(theirs: &docker::Network, report: &mut Report) -> Network {

@@ -108,13 +108,13 @@ fn short_link(link: &str) -> String {
 
 fn mounts(container: &Container) -> Value {
     let given = container.host_config().mounts.iter();
-    let tmpfs = given
-        .filter(|spec| spec.is_tmpfs())
+    let as_given = given
+        .filter(|spec| spec.is_self_contained())
         .map(|spec| spec.json.clone());
     let lasting = container
         .lasting_mounts()
         .map(|actual| mount(actual, container.spec_of(actual)));
-    tmpfs.chain(lasting).collect()
+    as_given.chain(lasting).collect()
 }
 
 /// Asks for a mount that a container has, with the options that were `given` for it.

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::plan::{Observed, Survey};
 use super::request;
 use crate::docker::Container;
-use crate::files::Files;
+use crate::files::{Files, MountedImage};
 use crate::json::{entry, read};
 use crate::object::Kind;
 use crate::volumes::Volume;
@@ -125,6 +125,32 @@ fn containers_that_share_something_move_together() {
     ] {
         assert_eq!(survey(&[plain("a", a), plain("b", b)]).plans(false).len(), count, "{a} {b}");
     }
+}
+
+#[test]
+fn a_mounted_image_moves_as_it_was_asked_for() {
+    let asked = json!({"Type": "image", "Source": "tools:2", "Target": "/m", "ImageOptions": {"Subpath": "bin"}});
+    let actual = json!({"Type": "image", "Name": "tools:2", "Source": "/var/lib/docker/rootfs/x", "Destination": "/m"});
+    let changes = json!({"HostConfig/Mounts": [asked], "Mounts": [actual]});
+    let mut survey = survey(&[plain("a", &changes)]);
+
+    let report = survey.plans(false).remove(0).report.to_string();
+    assert!(report.contains("Docker no longer has"), "{report}");
+
+    let image = MountedImage {
+        id: "sha256:aa".into(),
+        bytes: 1,
+        is_newer: false,
+    };
+    survey.containers[0].files.mounted_images = [("tools:2".into(), image)].into();
+    let plan = survey.plans(false).remove(0);
+    assert!(plan.report.obstacles.is_empty(), "{}", plan.report);
+
+    let member = &plan.group.members[0];
+    assert_eq!(member.mounted_images["tools:2"], "sha256:aa");
+    let expected = "type=image,src=tools:2,dst=/m,image-subpath=bin";
+    let expected = spec::mount::MountSpec::parse_mount(expected, None).unwrap();
+    assert_eq!(member.spec.container.mounts[0], expected);
 }
 
 #[test]

@@ -2,16 +2,20 @@
 
 use engine::docker::REPLACES_LABEL;
 use serde_json::json;
+use spec::mode::PullPolicy;
+use spec::mount::MountSpec;
 
 use super::request;
 use crate::error::{ApiError, Result};
 use crate::fields::Fields;
 use crate::http::{Call, Response, response};
+use crate::registry_auth;
 
 pub(super) async fn create(mut call: Call) -> Result<Response> {
     let body = Fields::new(call.json().await?);
     let name = call.query.text("name").map(str::to_owned);
     let platform = call.query.text("platform").map(str::to_owned);
+    let credentials = registry_auth::source(&call.headers);
     call.blocking(move |engine, _| {
         let network_name = |name: &str| match engine.networks().get(name) {
             Ok(network) => network.name,
@@ -20,6 +24,11 @@ pub(super) async fn create(mut call: Call) -> Result<Response> {
         };
         let (mut spec, warnings) = request::create(body, &network_name)?;
         (spec.name, spec.platform) = (name, platform);
+        // After a 404, clients pull only the container's own image.
+        for name in spec.container.mounts.iter().filter_map(MountSpec::image) {
+            let engine = engine.with_credentials(credentials.clone());
+            engine.images().provide(name, None, PullPolicy::Missing)?;
+        }
         let record = engine
             .containers()
             .create(&spec)

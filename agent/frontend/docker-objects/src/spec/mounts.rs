@@ -12,6 +12,7 @@ pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
         None | Some(docker::MountType::BIND) => MountKind::Bind,
         Some(docker::MountType::VOLUME) => MountKind::Volume,
         Some(docker::MountType::TMPFS) => MountKind::Tmpfs,
+        Some(docker::MountType::IMAGE) => MountKind::Image,
         Some(other) => {
             let message = format!("mounts of Type {other} are not supported");
             return Err(Invalid::new(message));
@@ -44,11 +45,12 @@ pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
     Ok(MountSpec {
         directory_volume: None,
         files: None,
+        image_subpath: mount.image_options.and_then(|image| some(image.subpath?)),
         external: false,
         kind: kind.into(),
         source: mount.source.unwrap_or_default(),
         target: mount.target.unwrap_or_default(),
-        read_only: mount.read_only.unwrap_or_default(),
+        read_only: mount.read_only.unwrap_or_default() || kind == MountKind::Image,
         propagation: bind
             .propagation
             .map(|propagation| propagation.to_string())
@@ -75,6 +77,7 @@ pub(super) fn show(mount: &MountSpec) -> docker::Mount {
             MountKind::Bind | MountKind::Files => docker::MountType::BIND,
             MountKind::Volume => docker::MountType::VOLUME,
             MountKind::Tmpfs => docker::MountType::TMPFS,
+            MountKind::Image => docker::MountType::IMAGE,
         }),
         source: some(mount.source.clone()),
         target: Some(mount.target.clone()),
@@ -95,6 +98,9 @@ pub(super) fn show(mount: &MountSpec) -> docker::Mount {
             size_bytes: some(signed(mount.tmpfs_bytes)),
             mode: mount.tmpfs_mode.map(i64::from),
             options: some(mount.tmpfs_options.iter().map(split).collect()),
+        }),
+        image_options: some(docker::MountImageOptions {
+            subpath: mount.image_subpath.clone(),
         }),
         ..docker::Mount::default()
     }

@@ -82,12 +82,18 @@ fn mount(mount: &MountSpec) -> Value {
     let mut object = match &mount.source {
         MountSource::Bind { source, .. } => json!({ "Type": "bind", "Source": source }),
         MountSource::Volume { name, .. } => json!({ "Type": "volume", "Source": name }),
+        MountSource::Image { name, .. } => json!({ "Type": "image", "Source": name }),
         MountSource::Tmpfs { size, mode, .. } => {
             json!({ "Type": "tmpfs", "TmpfsOptions": { "SizeBytes": size, "Mode": mode } })
         }
     };
     if let Some(subpath) = &mount.subpath {
-        object["VolumeOptions"] = json!({ "Subpath": subpath });
+        let options = if mount.image().is_some() {
+            "ImageOptions"
+        } else {
+            "VolumeOptions"
+        };
+        object[options] = json!({ "Subpath": subpath });
     }
     object["Target"] = json!(mount.target);
     object["ReadOnly"] = json!(mount.read_only);

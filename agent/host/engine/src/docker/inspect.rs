@@ -191,6 +191,10 @@ fn mount(mount: &Mount, layout: &Layout) -> Value {
             object["Name"] = json!(name);
             object["Driver"] = json!("local");
         }
+        MountKind::Image { name, .. } => {
+            object["Type"] = json!("image");
+            object["Name"] = json!(name);
+        }
         MountKind::Tmpfs { options } => {
             object["Type"] = json!("tmpfs");
             object["Options"] = json!(options);

@@ -20,7 +20,6 @@ use crate::base::Base;
 use crate::conflicts;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
-use crate::record::request::RunSpec;
 use crate::record::{id, records};
 
 /// The images of a host.
@@ -124,7 +123,7 @@ impl Images<'_> {
                     && !names.is_empty()
                     && records::list(self.base, false)?
                         .iter()
-                        .all(|container| container.record.image_id != id) =>
+                        .all(|container| container.record.image_ids().all(|used| used != id)) =>
             {
                 let each = names.iter().map(|name| self.remove(name, true));
                 return Ok(each.collect::<Result<Vec<_>>>()?.concat());
@@ -193,11 +192,9 @@ impl Images<'_> {
         Ok(crate::image::defaults::volumes(&config(&self.get(name)?)))
     }
 
-    /// The image of a request, pulled if its policy requires that.
-    pub(crate) fn for_request(&self, spec: &RunSpec) -> Result<Image> {
-        let name = &spec.container.image;
-        let platform = spec.platform.as_deref();
-        match spec.pull {
+    /// Returns an image, and pulls it first if the policy requires that.
+    pub fn provide(&self, name: &str, platform: Option<&str>, policy: PullPolicy) -> Result<Image> {
+        match policy {
             PullPolicy::Missing => match self.get_for(name, platform) {
                 Err(error) if error.needs_pull() => {}
                 found => return found,

@@ -23,6 +23,8 @@ struct Deployment {
 #[derive(Deserialize)]
 struct Version {
     image_id: String,
+    #[serde(default)]
+    mounted_images: BTreeMap<String, String>,
 }
 
 /// Reads the history of every project.
@@ -65,6 +67,7 @@ impl Deployment {
     fn images(&self) -> impl Iterator<Item = String> {
         self.versions
             .values()
-            .map(|version| version.image_id.clone())
+            .flat_map(|version| version.mounted_images.values().chain([&version.image_id]))
+            .cloned()
     }
 }

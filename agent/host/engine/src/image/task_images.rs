@@ -229,8 +229,8 @@ impl Images<'_> {
         };
 
         let used: BTreeSet<_> = records::all(&self.base.layout)?
-            .into_iter()
-            .map(|record| record.image_id)
+            .iter()
+            .flat_map(|record| record.image_ids().map(str::to_owned))
             .collect();
         let images = self.list()?;
 

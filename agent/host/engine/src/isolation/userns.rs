@@ -246,7 +246,7 @@ pub(crate) fn mount_options(
         let (source, recursive) = match &mount.kind {
             MountKind::Bind { source, recursive } => (source.clone(), *recursive),
             MountKind::Volume { name, .. } => (volume::data(&layout.volumes(), name), true),
-            MountKind::Tmpfs { .. } => continue,
+            MountKind::Tmpfs { .. } | MountKind::Image { .. } => continue,
         };
         if recursive && can_map(&source, true) {
             options.insert(mount.target.clone(), "ridmap");

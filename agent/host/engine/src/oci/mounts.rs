@@ -211,6 +211,10 @@ fn requested_mount(requested: &Mount, input: &Input<'_>) -> OciMount {
             let source = part.or(mounted.map(|source| &source.path));
             bind(source.cloned().unwrap_or_else(own), true)
         }
+        MountKind::Image { .. } => {
+            let source = input.subpaths.get(&requested.target);
+            bind(source.cloned().unwrap_or_default(), false)
+        }
         MountKind::Tmpfs { options } => {
             let mut options = options.clone();
             options.push(access.clone());

@@ -126,6 +126,12 @@ impl Record {
         kinds.any(|kind| matches!(kind, MountKind::Volume { name, .. } if name == volume))
     }
 
+    /// Returns the IDs of the container's own image, and of those that it mounts.
+    pub fn image_ids(&self) -> impl Iterator<Item = &str> {
+        let mounted = self.mounts.iter().filter_map(Mount::image_id);
+        std::iter::once(self.image_id.as_str()).chain(mounted)
+    }
+
     /// The path of its cgroup, the same in every hierarchy.
     pub fn cgroup_path(&self) -> String {
         match self.shared_cgroup() {
@@ -177,7 +183,7 @@ impl ProcessConfig {
 /// One mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mount {
-    /// bind, volume or tmpfs.
+    /// The type of the mount, with its source.
     pub kind: MountKind,
     /// Where, in the container.
     pub target: PathBuf,
@@ -185,7 +191,7 @@ pub struct Mount {
     pub read_only: bool,
     /// The propagation of the mount, `rprivate` by default.
     pub propagation: String,
-    /// The file or directory in a volume that is mounted; `None` for the whole volume.
+    /// The file or directory in a volume or an image that is mounted; `None` for all of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subpath: Option<PathBuf>,
 }
@@ -213,6 +219,23 @@ pub enum MountKind {
         /// Options of the mount.
         options: Vec<String>,
     },
+    /// The files of an image, which the container's snapshot keeps.
+    Image {
+        /// The image as it was requested.
+        name: String,
+        /// The ID of the image.
+        id: String,
+    },
+}
+
+impl Mount {
+    /// Returns the ID of the image, if it mounts one.
+    pub fn image_id(&self) -> Option<&str> {
+        match &self.kind {
+            MountKind::Image { id, .. } => Some(id),
+            _ => None,
+        }
+    }
 }
 
 /// The state of a container.

@@ -7,6 +7,7 @@ pub(crate) mod directory;
 pub(crate) mod draft;
 pub(crate) mod folder;
 mod held;
+pub(crate) mod image_mounts;
 pub(crate) mod mounted;
 pub(crate) mod operations;
 pub(crate) mod writers;

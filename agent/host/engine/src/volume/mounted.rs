@@ -22,7 +22,7 @@ use spec::mount::MountSource;
 use spec::volume::VolumeSpec;
 use sys::root::{Links, Root};
 
-use super::{MountedVolume, MountedVolumes, Volume};
+use super::{MountedVolume, MountedVolumes, Volume, image_mounts};
 use crate::base::Base;
 use crate::error::{Error, Result};
 use crate::record::{MountKind, Record, records, running};
@@ -35,7 +35,7 @@ use crate::volume::Volumes;
 #[derive(Debug)]
 pub(crate) struct PreparedVolumes {
     pub(crate) sources: MountedVolumes,
-    /// Where the monitor finds the mounts of subpaths, by their targets.
+    /// Where the monitor finds the mounts of subpaths and of images, by their targets.
     pub(crate) subpaths: BTreeMap<PathBuf, PathBuf>,
     /// Descriptors that the monitor inherits.
     pub(crate) descriptors: Vec<OwnedFd>,
@@ -43,9 +43,10 @@ pub(crate) struct PreparedVolumes {
     pub(crate) locks: Vec<Lock>,
 }
 
-/// Mounts the volumes of `record` that have options. This can take minutes if a server doesn't
-/// respond, so the caller must not hold the container's lock yet. A process that holds the lock of
-/// a startable container must not wait for the lock of such a volume: that would be a deadlock.
+/// Mounts the images of `record`, and its volumes that have options. This can take minutes if a
+/// server doesn't respond, so the caller must not hold the container's lock yet. A process that
+/// holds the lock of a startable container must not wait for the lock of such a volume: that would
+/// be a deadlock.
 pub(crate) fn mount_all(base: &Base, record: &Record) -> Result<PreparedVolumes> {
     let volumes = base.layout.volumes();
     // Sorted by name: everybody locks them in the same order, which prevents deadlocks.
@@ -110,16 +111,20 @@ pub(crate) fn mount_all(base: &Base, record: &Record) -> Result<PreparedVolumes>
         mounted.sources.insert(name.clone(), source);
     }
     for requested in &record.mounts {
-        if let (MountKind::Volume { name, .. }, Some(subpath)) =
-            (&requested.kind, &requested.subpath)
-        {
-            check_shareable(record, name, "is mounted with a subpath")?;
-            let mount = mount_subpath(base, &by_name[name], subpath)?;
-            mounted
-                .subpaths
-                .insert(requested.target.clone(), path_of(&mount));
-            mounted.descriptors.push(mount);
-        }
+        let mount = match (&requested.kind, requested.subpath.as_deref()) {
+            (MountKind::Volume { name, .. }, Some(subpath)) => {
+                check_shareable(record, name, "is mounted with a subpath")?;
+                mount_subpath(base, &by_name[name], subpath)?
+            }
+            (MountKind::Image { name, id }, subpath) => {
+                image_mounts::mount(base, record, name, id, subpath)?
+            }
+            _ => continue,
+        };
+        mounted
+            .subpaths
+            .insert(requested.target.clone(), path_of(&mount));
+        mounted.descriptors.push(mount);
     }
     Ok(mounted)
 }

@@ -110,7 +110,9 @@ pub(super) fn require_existing(
                 }
                 continue;
             }
-            MountSource::Volume { .. } | MountSource::Tmpfs { .. } => continue,
+            MountSource::Volume { .. } | MountSource::Tmpfs { .. } | MountSource::Image { .. } => {
+                continue;
+            }
         };
         match (required.get(&path), Path::new(&path).metadata()) {
             (Some(problem), Err(error)) if error.kind() == io::ErrorKind::NotFound => {
@@ -132,7 +134,9 @@ pub(super) fn anonymous_volumes(record: &Record) -> Vec<String> {
         .iter()
         .filter_map(|mount| match &mount.source {
             MountSource::Volume { made, .. } => made.labels.get(TARGET_LABEL).cloned(),
-            MountSource::Bind { .. } | MountSource::Tmpfs { .. } => None,
+            MountSource::Bind { .. } | MountSource::Tmpfs { .. } | MountSource::Image { .. } => {
+                None
+            }
         });
     targets.collect()
 }
@@ -145,7 +149,7 @@ pub(super) fn written(record: &Record) -> Vec<String> {
         MountKind::Bind { source, .. } => {
             (!is_system_path(source)).then(|| source.display().to_string())
         }
-        MountKind::Tmpfs { .. } => None,
+        MountKind::Tmpfs { .. } | MountKind::Image { .. } => None,
     });
     sources.collect()
 }

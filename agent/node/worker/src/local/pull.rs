@@ -63,15 +63,30 @@ impl Pulls {
         counted.took += took;
     }
 
-    /// Ensures that a container's image is here.
+    /// Ensures that a container's own image and those that it mounts are here.
     pub(crate) async fn pull(
         &self,
         party: &Party,
         container: &ContainerSpec,
         policy: PullPolicy,
     ) -> Result<(), Failure> {
-        let image = &container.image;
-        let request = self.requests.of((party.clone(), image.clone()));
+        for image in container.named_images() {
+            // No other registry may get the credentials.
+            let is_theirs = registry(image) == registry(&container.image);
+            let auth = container.registry_auth.as_ref().filter(|_| is_theirs);
+            self.pull_one(party, image, auth, policy).await?;
+        }
+        Ok(())
+    }
+
+    async fn pull_one(
+        &self,
+        party: &Party,
+        image: &str,
+        auth: Option<&RegistryAuth>,
+        policy: PullPolicy,
+    ) -> Result<(), Failure> {
+        let request = self.requests.of((party.clone(), image.to_owned()));
         let _request = request.lock().await;
         if let Ok(name) = image.parse::<Reference>()
             && name.is_in_cluster()
@@ -84,21 +99,18 @@ impl Pulls {
         }
 
         let _turn = self.turns.take(party.clone()).await;
-        let _alone = self.images.of(image.clone()).lock_owned().await;
+        let _alone = self.images.of(image.to_owned()).lock_owned().await;
         // Another party may have pulled it meanwhile.
         if self.must_pull(image, policy).await? {
-            self.pull_alone(container).await?;
+            self.pull_alone(image, auth).await?;
         }
         Ok(())
     }
 
     /// Ensures that an image with the files of a project is here.
     pub(crate) async fn pull_files(&self, party: &Party, image: String) -> Result<(), Failure> {
-        let carrier = ContainerSpec {
-            image,
-            ..ContainerSpec::default()
-        };
-        self.pull(party, &carrier, PullPolicy::Missing).await
+        self.pull_one(party, &image, None, PullPolicy::Missing)
+            .await
     }
 
     async fn must_pull(&self, image: &str, policy: PullPolicy) -> Result<bool, Failure> {
@@ -117,14 +129,10 @@ impl Pulls {
         }
     }
 
-    async fn pull_alone(&self, container: &ContainerSpec) -> Result<(), Failure> {
+    async fn pull_alone(&self, image: &str, auth: Option<&RegistryAuth>) -> Result<(), Failure> {
         let engine = self.engine.clone();
-        let credentials = container
-            .registry_auth
-            .as_ref()
-            .map(credentials)
-            .transpose()?;
-        let image = container.image.clone();
+        let credentials = auth.map(credentials).transpose()?;
+        let image = image.to_owned();
         let peers = self.distribution.peers(&image);
         let (wanted, _while_awaited) = oneshot::channel();
         let pull = move || {
@@ -150,6 +158,10 @@ impl Pulls {
             pulled => Ok(pulled?),
         }
     }
+}
+
+fn registry(image: &str) -> Option<String> {
+    Some(image.parse::<Reference>().ok()?.registry().to_owned())
 }
 
 fn interrupted() -> Failure {

@@ -19,7 +19,7 @@ impl Mounted {
                 let volume = project.volumes.iter().find(|one| one.name == *name)?;
                 Some(real(Path::new(volume.spec.options.as_map().get("device")?)))
             }
-            MountKind::Tmpfs { .. } => None,
+            MountKind::Tmpfs { .. } | MountKind::Image { .. } => None,
         };
         let watched = real(watched);
         let overlaps =

@@ -240,6 +240,7 @@ fn container(page: &mut Page, of: &ContainerSpec) {
                 MountKind::Volume => "volume",
                 MountKind::Tmpfs => "tmpfs",
                 MountKind::Files => "files",
+                MountKind::Image => "image",
             };
             let mode = if mount.read_only { ":ro" } else { "" };
             format!("{kind}:{}:{}{mode}", mount.source, mount.target)

@@ -183,6 +183,11 @@ pub(crate) fn change(
 }
 
 impl Changes {
+    /// Whether an option names an image, to run or to mount.
+    pub(crate) fn names_image(&self) -> bool {
+        self.image.is_some() || self.mount_add.iter().any(|mount| mount.image().is_some())
+    }
+
     fn container(
         &self,
         spec: &mut ServiceSpec,

@@ -92,7 +92,7 @@ pub(super) fn host(text: &str) -> Result<String, ParseError> {
 /// `--mount`.
 pub(super) fn mount(text: &str) -> Result<MountSpec, ParseError> {
     let mount = spec::mount::MountSpec::parse_mount(text, None)?;
-    if mount.subpath.is_some() {
+    if mount.subpath.is_some() && mount.image().is_none() {
         let why = "a service can only mount a whole volume";
         return Err(ParseError::new(
             "mount",

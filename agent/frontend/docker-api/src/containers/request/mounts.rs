@@ -43,8 +43,9 @@ fn keys(mut mount: Fields) -> Result<MountKeys> {
         "bind" => MountKind::Bind,
         "volume" => MountKind::Volume,
         "tmpfs" => MountKind::Tmpfs,
+        "image" => MountKind::Image,
         other => {
-            let why = format!("{other:?} is not supported: use bind, volume or tmpfs");
+            let why = format!("{other:?} is not supported: use bind, volume, tmpfs or image");
             return Err(mount.invalid("Type", why));
         }
     };
@@ -52,6 +53,7 @@ fn keys(mut mount: Fields) -> Result<MountKeys> {
     let mut volume = mount.object("VolumeOptions")?;
     let mut driver = volume.object("DriverConfig")?;
     let mut tmpfs = mount.object("TmpfsOptions")?;
+    let mut image = mount.object("ImageOptions")?;
     let recursion = ["ReadOnlyNonRecursive", "ReadOnlyForceRecursive"];
     bind.refuse(
         &recursion,
@@ -69,6 +71,7 @@ fn keys(mut mount: Fields) -> Result<MountKeys> {
         create: bind.get("CreateMountpoint")?,
         nocopy: volume.get("NoCopy")?,
         subpath: volume.nonzero("Subpath")?,
+        image_subpath: image.nonzero("Subpath")?,
         labels: volume.get("Labels")?,
         options: driver.get("Options")?,
         size: tmpfs.nonzero("SizeBytes")?.map(ByteSize),

@@ -170,6 +170,16 @@ fn detached_mounts(
                     read_only || mounted.is_some_and(|volume| volume.read_only),
                 )?
             }
+            MountKind::Image { name, id } => Detached {
+                target: target.clone(),
+                mount: volume::image_mounts::mount(
+                    base,
+                    record,
+                    name,
+                    id,
+                    requested.subpath.as_deref(),
+                )?,
+            },
             MountKind::Tmpfs { .. } => continue,
         });
     }

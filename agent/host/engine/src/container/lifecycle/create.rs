@@ -42,8 +42,13 @@ pub(crate) fn create(base: &Base, spec: &RunSpec) -> Result<Record> {
     check(base, spec)?;
     let image = match &spec.image_id {
         Some(id) => Images::new(base).get_for(id, spec.platform.as_deref())?,
-        None => Images::new(base).for_request(spec)?,
+        None => {
+            Images::new(base).provide(&spec.container.image, spec.platform.as_deref(), spec.pull)?
+        }
     };
+    for name in spec.container.mounts.iter().filter_map(MountSpec::image) {
+        Images::new(base).provide(name, None, spec.pull)?;
+    }
     let health = health_check(base, spec, &image)?;
     create_from(base, spec, &image, health)
 }
@@ -181,15 +186,16 @@ fn make(
     let name = name(base, spec, id)?;
     let rootfs = layout.file(id, "rootfs");
     fs::create_dir(&rootfs).map_err(Error::io("make", &rootfs))?;
-    let snapshot = base.store()?.prepare(id, image)?;
+    // These locks keep the volumes until the record says that they are in use.
+    let mut reserved = Vec::new();
+    let mounts = mounts(base, spec, &merged.volumes, id, &mut reserved)?;
+    let mounted = mounted_images(base, spec, &mounts)?;
+    let snapshot = base.store()?.prepare_with_mounts(id, image, &mounted)?;
     if !spec.build_step {
         for path in [snapshot.upper.join(DOCKERENV), layout.layer_id(id)] {
             fs::write(&path, "").map_err(Error::io("create", &path))?;
         }
     }
-    // These locks keep the volumes until the record says that they are in use.
-    let mut reserved = Vec::new();
-    let mounts = mounts(base, spec, &merged.volumes, id, &mut reserved)?;
     fill_volumes(base, spec, &mounts, &snapshot)?;
     let allocated = match spec.userns {
         UsernsMode::Auto => Some(userns::allocate(layout)?),
@@ -366,6 +372,13 @@ fn mount(base: &Base, requested: &MountSpec, id: &str, reserved: &mut Vec<Lock>)
         } => MountKind::Tmpfs {
             options: tmpfs_options(size.map(|size| size.0), *mode, options),
         },
+        MountSource::Image { name, id } => MountKind::Image {
+            name: name.clone(),
+            id: Images::new(base)
+                .get(id.as_ref().unwrap_or(name))?
+                .id
+                .to_string(),
+        },
     };
     Ok(Mount {
         kind,
@@ -387,6 +400,23 @@ fn api_socket(base: &Base) -> Result<PathBuf> {
         let why = "`use_api_socket` needs Docker's API, which this host doesn't serve; run `systemctl enable --now mini-docker.socket`, or set `docker-socket` in minid.toml";
         Error::Invalid(why.to_owned())
     })
+}
+
+/// Returns the images among the mounts of a container, and refuses one that can't mount any.
+fn mounted_images(base: &Base, spec: &RunSpec, mounts: &[Mount]) -> Result<Vec<Image>> {
+    let ids: Vec<&str> = mounts.iter().filter_map(Mount::image_id).collect();
+
+    // They reach it as descriptors, which can't be mapped to its IDs, nor go to another runtime.
+    if !ids.is_empty()
+        && (spec.userns == UsernsMode::Auto || external_runtime::find(spec)?.is_some())
+    {
+        return Err(Error::Invalid(
+            "an image can't be mounted with --userns auto or with another runtime; copy its files into the container's image with `COPY --from`".to_owned(),
+        ));
+    }
+    ids.into_iter()
+        .map(|id| Images::new(base).get(id))
+        .collect()
 }
 
 fn missing_volume(name: &str) -> Error {

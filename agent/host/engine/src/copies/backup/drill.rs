@@ -320,6 +320,13 @@ fn isolated_mount(
             let mut requested = original.spec.container.mounts.iter();
             return requested.find(|one| one.target == mount.target).cloned();
         }
+        MountKind::Image { name, id } => {
+            isolated.source = MountSource::Image {
+                name: name.clone(),
+                id: Some(id.clone()),
+            };
+            isolated.subpath.clone_from(&mount.subpath);
+        }
         MountKind::Volume { name, .. } if mount.read_only => {
             isolated.source = volume(Some(name.clone()), true);
             isolated.subpath.clone_from(&mount.subpath);

@@ -95,7 +95,9 @@ impl Backups<'_> {
             }
             let content = match &mount.kind {
                 MountKind::Bind { source, .. } if !is_system_path(source) => Content::HostPath,
-                MountKind::Bind { .. } | MountKind::Tmpfs { .. } => continue,
+                MountKind::Bind { .. } | MountKind::Tmpfs { .. } | MountKind::Image { .. } => {
+                    continue;
+                }
                 MountKind::Volume { name, .. } => {
                     let volume = volume::get(&self.base.layout.volumes(), name)?;
                     let is_anonymous = volume.is_some_and(|volume| {
