@@ -38,3 +38,16 @@ fn containers_keep_what_docker_reports_badly() {
 fn containers_move_from_the_image_store_of_containerd() {
     run("details containerd");
 }
+
+#[testkit::settings(tier = release)]
+#[test]
+fn the_plan_finds_an_image_that_docker_would_save_without_layers() {
+    use tests::image::{Compression, Image, busybox_layer};
+
+    let mut host = tests::host!();
+    for (tag, compression) in [("gzip", Compression::Gzip), ("zstd", Compression::Zstd)] {
+        let image = Image::new().layer(busybox_layer(), compression);
+        host.registry().push("twin", tag, &image);
+    }
+    tests::adoption::run(&host, "incomplete");
+}

@@ -29,6 +29,9 @@ pub(crate) struct Files {
     /// The container mounts these images, by their names. Those that Docker has lost are missing.
     #[serde(default)]
     pub(crate) mounted_images: BTreeMap<String, MountedImage>,
+    /// Docker would save these images of the container without their layers.
+    #[serde(default)]
+    pub(crate) incomplete_images: Vec<String>,
 }
 
 /// Describes the image that the name in a mount means now.
@@ -50,6 +53,8 @@ impl Files {
             .partition(|path| is_directory(container, path));
         let hidden = hidden_paths(docker, container);
         let image = docker.find_image(container.image_id())?;
+        let image_bytes = image.as_ref().map_or(0, room_for);
+        let mut images = Vec::from_iter(image);
 
         let mut mounted_images = BTreeMap::new();
         for name in container.mounts().iter().filter_map(Mount::image) {
@@ -57,9 +62,17 @@ impl Files {
                 let mounted = MountedImage {
                     bytes: room_for(&image),
                     is_newer: !name.contains('@') && image.tagged_at() > container.created(),
-                    id: image.id,
+                    id: image.id.clone(),
                 };
                 mounted_images.insert(name.to_owned(), mounted);
+                images.push(image);
+            }
+        }
+
+        let mut incomplete_images = Vec::new();
+        for image in &images {
+            if docker.saves_without_layers(&image.id)? {
+                incomplete_images.push(image.exact_name().to_owned());
             }
         }
 
@@ -67,8 +80,9 @@ impl Files {
             changes,
             directories,
             hidden,
-            image_bytes: image.as_ref().map_or(0, room_for),
+            image_bytes,
             mounted_images,
+            incomplete_images,
         })
     }
 

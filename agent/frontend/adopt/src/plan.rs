@@ -85,11 +85,15 @@ impl Report {
         sizes.insert(name.to_owned(), bytes);
     }
 
-    /// Notes the images of a container on `host`, and refuses mounts that can't be seen.
+    /// Notes the images of a container on `host`, and refuses what can't be copied or seen.
     pub(crate) fn files(&mut self, host: &str, container: &Container, files: &Files) {
         self.reserve(host, container.image_id(), files.image_bytes);
         for image in files.mounted_images.values() {
             self.reserve(host, &image.id, image.bytes);
+        }
+        // Another pull would skip the same layers, while a build fetches them.
+        for image in &files.incomplete_images {
+            self.refuse(format!("Docker on {host} would save the image {image} without its layers; make it fetch them with `echo FROM {image} | docker buildx build -`, or name the base image there if this one was never pushed"));
         }
         for path in &files.hidden {
             self.refuse(format!("{path} on {host} is not what Docker's container has there; dockerd must see the same files as this command"));

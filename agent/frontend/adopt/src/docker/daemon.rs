@@ -35,6 +35,8 @@ impl Version {
 pub(crate) struct Info {
     pub(crate) docker_root_dir: PathBuf,
     security_options: Vec<String>,
+    /// These are pairs of a name and a value.
+    driver_status: Vec<Vec<String>>,
     swarm: Membership,
 }
 
@@ -68,6 +70,14 @@ impl Info {
             .any(|option| option == "name=userns" || option == "name=rootless")
     }
 
+    /// Returns whether Docker keeps its images in containerd.
+    pub(super) fn has_containerd_store(&self) -> bool {
+        self.driver_status
+            .iter()
+            .flatten()
+            .any(|word| word.starts_with("io.containerd.snapshotter"))
+    }
+
     pub(crate) fn is_in_swarm(&self) -> bool {
         self.swarm.local_node_state == "active"
     }
@@ -95,6 +105,8 @@ pub(crate) struct Image {
     pub(crate) id: String,
     size: Option<i64>,
     #[serde(default)]
+    repo_digests: Vec<String>,
+    #[serde(default)]
     metadata: ImageMetadata,
 }
 
@@ -105,6 +117,11 @@ struct ImageMetadata {
 }
 
 impl Image {
+    /// Returns a name that means this very image, in its registry if it has one.
+    pub(crate) fn exact_name(&self) -> &str {
+        self.repo_digests.first().unwrap_or(&self.id)
+    }
+
     /// Returns when the image was last pulled, built or tagged, if Docker knows that.
     pub(crate) fn tagged_at(&self) -> Option<Timestamp> {
         self.metadata.last_tag_time

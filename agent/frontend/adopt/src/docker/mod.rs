@@ -4,6 +4,7 @@
 //! that they don't know and some numbers that Docker allows, even in fields that nobody reads. So
 //! they are used for the parts that have no such field, and small structs hold them together.
 
+mod archive;
 mod client;
 mod container;
 mod daemon;
