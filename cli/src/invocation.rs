@@ -134,6 +134,9 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
         invocation: &Invocation,
     ) -> Result<(), Failure>;
 
+    /// Returns the names of the networks of this host.
+    fn network_names(&self, invocation: &Invocation) -> Result<Vec<String>, Failure>;
+
     /// Whether a container is known to have this name.
     fn has_container(&self, name: &str, invocation: &Invocation) -> bool;
 

@@ -35,6 +35,9 @@ pub enum ConfigError {
     /// The adjustment is out of range.
     #[error("OOM score adjustment is {0}; it must be from -1000 to 1000")]
     OomScore(i32),
+    /// The umask has other bits than permissions.
+    #[error("umask is 0{0:o}; it must be from 0 to 0777")]
+    Umask(u32),
     /// The host name is invalid.
     #[error("invalid host name \"{0}\": at most 63 letters, digits and - _ . are allowed")]
     Hostname(String),
@@ -72,6 +75,9 @@ pub struct ContainerConfig {
     pub group_add: Vec<String>,
     /// The working directory.
     pub workdir: Option<String>,
+    /// The permissions that its processes take away from new files; `None` is 0o022.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub umask: Option<u32>,
     /// `None` is the short id.
     pub hostname: Option<String>,
     /// NIS domain name.
@@ -193,6 +199,9 @@ impl ContainerConfig {
         }
         if let Some(score) = self.oom_score_adj {
             check_oom_score(score)?;
+        }
+        if let Some(umask @ 0o1000..) = self.umask {
+            return Err(ConfigError::Umask(umask));
         }
         if let Some(health) = &self.health {
             health.validate()?;

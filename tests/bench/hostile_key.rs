@@ -119,10 +119,7 @@ fn worst_stacks() -> Vec<StackSpec> {
             spec.task.container.image = "example.org/evil".to_owned();
             spec.task.container.env = (0..200).map(|number| format!("A{number}=1")).collect();
             spec.task.placement.constraints = vec!["node.labels.none==1".to_owned()];
-            spec.task.networks = vec![NetworkAttachment {
-                network: network(number % 10).name,
-                aliases: Vec::new(),
-            }];
+            spec.task.networks = vec![NetworkAttachment::new(network(number % 10).name)];
             spec
         };
         stack((0..50).map(service).collect(), 10)

@@ -48,6 +48,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "spec",
         ],
     ),
+    ("service-container", &["engine", "model", "spec"]),
     ("dockerfile", &["spec"]),
     ("builder", &["dockerfile", "engine", "images", "spec"]),
     (
@@ -70,6 +71,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "model",
             "network",
             "recorder",
+            "service-container",
             "spec",
             "telemetry",
             "watcher",
@@ -236,6 +238,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "engine",
             "model",
             "orchestrator",
+            "service-container",
             "sites",
             "spec",
         ],

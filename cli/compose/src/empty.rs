@@ -56,6 +56,12 @@ pub(crate) fn remove_empty(root: &mut Node) {
         if let ["services", rest @ ..] = &path[..] {
             remove_below(root, &[&["jobs"], rest].concat(), keys);
         }
+
+        // A `pre_start` hook has the keys of a service.
+        if let ["services", "*", rest @ ..] = path.as_slice() {
+            let of_hook = [&["services", "*", "pre_start", "*"], rest].concat();
+            remove_below(root, &of_hook, keys);
+        }
     }
 }
 

@@ -6,14 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use model::{ConfigSpec, DependencyCondition, SecretSpec, ServiceSpec};
+use model::{ComposeOrigin, ConfigSpec, DependencyCondition, Hook, SecretSpec, ServiceSpec, Share};
 use serde::{Deserialize, Serialize};
 use spec::limit::Ulimit;
-use spec::mode::{CgroupMode, UsernsMode, UtsMode};
-use spec::network::{ContainerLink, ExtraHost, MacAddress, NetworkAttach, NetworkEndpoint};
+use spec::network::{ExtraHost, NetworkAttach};
 use spec::network_driver::Driver;
-use spec::port::{ExposedPort, PortSpec};
-use spec::resources::Resources;
+use spec::port::PortSpec;
 use spec::restart::RestartPolicy;
 use spec::size::ByteSize;
 use spec::subnet::Subnet;
@@ -51,8 +49,6 @@ pub struct Project {
     pub configs: Vec<ConfigSpec>,
     /// Whether it also has, creates and removes the networks and volumes that no service uses.
     pub all_resources: bool,
-    /// Whether containers are named as by Compose 1: `shop_web_1`.
-    pub underscores: bool,
     /// The absolute source of each bind mount, and how the files have written it, such as `./data`.
     pub bind_sources: BTreeMap<String, String>,
     /// The git commit of its directory, which a deployment fills in for its history.
@@ -75,13 +71,24 @@ impl Project {
         found
     }
 
+    /// Returns its files, as the labels of containers name them.
+    pub fn origin(&self) -> ComposeOrigin {
+        let text = |path: &PathBuf| path.display().to_string();
+        ComposeOrigin {
+            directory: text(&self.directory),
+            files: self.files.iter().map(text).collect(),
+            env_files: self.env_files.iter().map(text).collect(),
+        }
+    }
+
     /// The label of a secret or config that has the path of its `file`.
     pub const FILE_LABEL: &str = "mini.compose.file";
 
     /// The networks that are needed to run these services.
     pub fn networks_of(&self, services: &[&Service]) -> impl Iterator<Item = &Network> {
         self.networks.iter().filter(|network| {
-            let mut attachments = services.iter().flat_map(|one| &one.spec.task.networks);
+            let all = services.iter().flat_map(|service| service.with_hooks());
+            let mut attachments = all.flat_map(|service| &service.spec.task.networks);
             self.all_resources || attachments.any(|on| on.network == network.name)
         })
     }
@@ -89,9 +96,8 @@ impl Project {
     /// The named volumes that are needed to run these services.
     pub fn volumes_of(&self, services: &[&Service]) -> impl Iterator<Item = &Volume> {
         self.volumes.iter().filter(|volume| {
-            let mut mounts = services
-                .iter()
-                .flat_map(|one| &one.spec.task.container.mounts);
+            let all = services.iter().flat_map(|service| service.with_hooks());
+            let mut mounts = all.flat_map(|service| &service.spec.task.container.mounts);
             self.all_resources || mounts.any(|mount| mount.source == volume.name)
         })
     }
@@ -107,8 +113,7 @@ impl Project {
 
     /// The name in the files of a service that a dependency refers to: `db` for `shop_db`.
     pub fn short_name<'a>(&self, full: &'a str) -> &'a str {
-        let rest = full.strip_prefix(self.name.as_str());
-        rest.and_then(|rest| rest.strip_prefix('_')).unwrap_or(full)
+        model::short_name(&self.name, full)
     }
 }
 
@@ -130,6 +135,25 @@ pub struct Service {
     pub host: HostOptions,
 }
 
+impl Service {
+    /// Returns the service, and then its `pre_start` hooks.
+    pub fn with_hooks(&self) -> impl Iterator<Item = &Service> {
+        std::iter::once(self).chain(&self.host.pre_start)
+    }
+
+    /// Returns the namespaces and volumes that it or its hooks take from other containers.
+    pub fn shares(&self) -> impl Iterator<Item = &Share> {
+        self.with_hooks()
+            .flat_map(|service| &service.spec.task.shares)
+    }
+
+    /// Whether it takes a namespace or volumes from this service.
+    pub fn shares_with(&self, owner: &Service) -> bool {
+        self.shares()
+            .any(|share| share.service() == Some(&owner.spec.name))
+    }
+}
+
 /// One version of a file or directory that was sent to a server, where containers write to it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SentFiles {
@@ -141,7 +165,7 @@ pub struct SentFiles {
     pub mounted: Vec<PathBuf>,
 }
 
-/// The settings of a service that a cluster doesn't have, or has in another form.
+/// The settings of a service that say how a project builds, publishes and restarts it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostOptions {
@@ -151,47 +175,12 @@ pub struct HostOptions {
     pub sent_files: Vec<SentFiles>,
     /// Whether it is in a stack and has both `build` and `image`, so that somebody pushes that.
     pub is_built_elsewhere: bool,
-    /// The name of its only container.
-    pub container_name: Option<String>,
     /// When its containers are restarted.
     pub restart: RestartPolicy,
     /// Published ports.
     pub ports: Vec<PortSpec>,
-    /// Exposed ports.
-    pub expose: Vec<ExposedPort>,
-    /// The container whose network namespace it joins.
-    pub network_of: Option<Owner>,
-    /// The container whose PID namespace it joins.
-    pub pid_of: Option<Owner>,
-    /// The container whose IPC namespace it joins.
-    pub ipc_of: Option<Owner>,
-    /// The containers whose volumes it mounts, and whether read-only.
-    pub volumes_from: Vec<(Owner, Option<bool>)>,
-    /// The subpaths of its volume mounts, by their targets.
-    pub subpaths: BTreeMap<PathBuf, PathBuf>,
-    /// Limits other than `cpus`, `memory`, `memory_swap` and `pids_limit`, which are in the spec.
-    pub resources: Resources,
-    /// UTS namespace.
-    pub uts: UtsMode,
-    /// Cgroup namespace.
-    pub cgroupns: CgroupMode,
-    /// User namespace.
-    pub userns: UsernsMode,
-    /// The OCI runtime, if it is not the default one.
-    pub runtime: Option<String>,
-    /// Its MAC address on its first network.
-    pub mac_address: Option<MacAddress>,
-    /// Its settings on each network, by the network's name. Aliases and the IPv4 address are in the
-    /// spec.
-    pub endpoints: BTreeMap<String, NetworkEndpoint>,
-    /// Links to containers outside the project.
-    pub external_links: Vec<ContainerLink>,
     /// Links on the default network: services with their aliases. Other networks have aliases.
     pub links: Vec<(String, String)>,
-    /// Rules of the device cgroup, such as `c 42:* rmw`.
-    pub device_cgroup_rules: Vec<String>,
-    /// Annotations for the runtime, `KEY=VALUE`.
-    pub annotations: Vec<String>,
     /// `os/arch[/variant]` of its image.
     pub platform: Option<String>,
     /// Whether `up` leaves out its output (`attach: false`).
@@ -199,70 +188,11 @@ pub struct HostOptions {
     /// How its image is built.
     #[serde(skip)]
     pub build: Option<Build>,
-    /// Commands that run in containers of their own before the service starts.
-    pub pre_start: Vec<Hook>,
-    /// Commands that run after a container has started.
-    pub post_start: Vec<Hook>,
-    /// Commands that run before a container is stopped.
-    pub pre_stop: Vec<Hook>,
+    /// The containers that run to their end before the service starts. In a stack, they are jobs.
+    pub pre_start: Vec<Service>,
     /// What `compose watch` does when files change.
     #[serde(skip)]
     pub watch: Vec<WatchRule>,
-}
-
-impl HostOptions {
-    /// The containers whose namespaces it joins.
-    pub fn namespace_owners(&self) -> impl Iterator<Item = &Owner> {
-        [&self.network_of, &self.pid_of, &self.ipc_of]
-            .into_iter()
-            .flatten()
-    }
-
-    /// Returns the containers whose namespaces the service joins, or whose volumes it mounts.
-    pub fn owners(&self) -> impl Iterator<Item = &Owner> {
-        let of_volumes = self.volumes_from.iter().map(|(owner, _)| owner);
-        self.namespace_owners().chain(of_volumes)
-    }
-}
-
-/// A command that runs in a container of a service. Settings that it lacks are those of the
-/// container.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Hook {
-    /// The program and its arguments.
-    pub command: Vec<String>,
-    /// The user of the command, as `USER[:GROUP]`.
-    pub user: Option<String>,
-    /// Whether it has all capabilities.
-    pub privileged: bool,
-    /// The working directory of the command.
-    pub working_dir: Option<String>,
-    /// `NAME=VALUE`, or `NAME` for the value that the caller has.
-    pub environment: Vec<String>,
-    /// The image of a `pre_start` hook, if it is not that of the service.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub image: Option<String>,
-}
-
-/// A container that shares a namespace or its volumes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Owner {
-    /// The first container of this service of the project.
-    Service(String),
-    /// Any container, by name or ID.
-    Container(String),
-}
-
-impl Owner {
-    /// Reads `service:NAME` or `container:NAME`.
-    pub(crate) fn parse(text: &str) -> Option<Owner> {
-        match text.split_once(':')? {
-            ("service", name) => Some(Owner::Service(name.to_owned())),
-            ("container", name) => Some(Owner::Container(name.to_owned())),
-            _ => None,
-        }
-    }
 }
 
 /// A network of a project.

@@ -67,10 +67,10 @@ pub use environment::read_env_files;
 pub use error::{Error, Location, Warning};
 pub use file_system::{FileSystem, PathKind, PlainFile};
 pub use host::{
-    Build, BuildSecret, Hook, HostOptions, Network, Owner, Project, SentFiles, Service, Volume,
-    WatchAction, WatchRule, built_image,
+    Build, BuildSecret, HostOptions, Network, Project, SentFiles, Service, Volume, WatchAction,
+    WatchRule, built_image,
 };
-pub use request::{Request, Source, Unresolved};
+pub use request::{Dialect, Request, Source, Unresolved};
 pub use template::Variable;
 
 use error::{Fault, Result as Outcome};
@@ -140,13 +140,10 @@ pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error>
         Ok(Project {
             directory: resolved.directory,
             files: resolved.files,
-            env_files: (request.env_files.iter())
-                .map(|path| request.directory.join(path))
-                .collect(),
+            env_files: resolved.env_files,
             disabled: resolved.disabled,
             bind_sources: notes.bind_sources.take(),
             all_resources: request.all_resources,
-            underscores: request.underscores,
             ..convert::project(&request.stack, &resolved.root, &notes)?
         })
     });
@@ -169,6 +166,7 @@ struct Resolved {
     /// The directory that paths are relative to.
     directory: PathBuf,
     files: Vec<PathBuf>,
+    env_files: Vec<PathBuf>,
     /// Services whose profiles are not enabled.
     disabled: Vec<String>,
     /// `None` if there is no name.
@@ -189,15 +187,23 @@ impl Resolved {
 
     fn convert(&self, notes: &Notes) -> Outcome<(StackSpec, Project)> {
         let stack = self.stack.as_deref().unwrap_or("unnamed");
-        let (spec, services) = convert::convert(stack, &self.root, notes)?;
+        let (mut spec, services) = convert::convert(stack, &self.root, notes)?;
         let sources = Project {
             name: stack.to_owned(),
             directory: self.directory.clone(),
+            files: self.files.clone(),
+            env_files: self.env_files.clone(),
             services,
             disabled: self.disabled.clone(),
             bind_sources: notes.bind_sources.take(),
             ..Project::default()
         };
+
+        for service in &mut spec.services {
+            if let Some(naming) = &mut service.task.naming {
+                naming.origin = sources.origin();
+            }
+        }
         Ok((spec, sources))
     }
 }
@@ -224,9 +230,11 @@ fn resolved(request: &Request, notes: &Notes) -> Outcome<Resolved> {
     let disabled = profiles::select(&mut root, request, &environment, notes)?;
     resolve::resolve(&mut root, &environment, notes)?;
     notes.check_variables()?;
+    let env_files = request.env_files.iter();
     Ok(Resolved {
         directory,
         files,
+        env_files: env_files.map(|path| request.directory.join(path)).collect(),
         disabled,
         stack,
         root: Node::map(root, at),

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use crate::environment::Environment;
 use crate::error::{Fault, Result};
 use crate::file_system::FileSystem;
-use crate::request::{Request, Unresolved};
+use crate::request::{Dialect, Request, Unresolved};
 
 /// Identifies one of the files that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -73,6 +73,9 @@ impl File {
 pub(crate) struct Notes {
     /// Whether the files are read for one host, and not for a cluster.
     pub(crate) on_host: bool,
+    pub(crate) dialect: Dialect,
+    /// See `Request::underscores`.
+    pub(crate) underscores: bool,
     /// Whether the files are only printed. Then the content of secrets and configs is not needed.
     pub(crate) only_printed: bool,
     /// Whether no container is going to be created; see `Request::only_outline`.
@@ -97,6 +100,7 @@ impl Notes {
     pub(crate) fn for_host(request: &Request) -> Notes {
         Notes {
             on_host: true,
+            dialect: Dialect::Compose,
             only_outline: request.only_outline,
             all_resources: request.all_resources,
             unresolved: request.unresolved,
@@ -107,6 +111,8 @@ impl Notes {
     /// Creates the notes for files that are to run in a cluster, or whose use doesn't matter.
     pub(crate) fn new(request: &Request) -> Notes {
         Notes {
+            dialect: request.dialect,
+            underscores: request.underscores,
             only_printed: request.only_printed,
             requires_variables: request.is_unattended && !request.only_printed,
             file_system: request.file_system.clone(),
@@ -180,6 +186,18 @@ impl Notes {
         self.warnings
             .borrow_mut()
             .push((at, path.clone(), message.into()));
+    }
+
+    /// Converts values that were converted before at another path, and doesn't repeat the warnings
+    /// about them.
+    pub(crate) fn without_repeated_warnings<T>(&self, convert: impl FnOnce() -> T) -> T {
+        let earlier = self.warnings.take();
+        let result = convert();
+
+        let mut warnings = self.warnings.borrow_mut();
+        warnings.retain(|(at, ..)| earlier.iter().all(|(known, ..)| known != at));
+        warnings.extend(earlier);
+        result
     }
 
     /// Returns all warnings, in the order of files and lines, without duplicates.

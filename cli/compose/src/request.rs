@@ -37,12 +37,26 @@ pub struct Request {
     pub is_unattended: bool,
     /// See [`Project::all_resources`](crate::Project::all_resources).
     pub all_resources: bool,
-    /// See [`Project::underscores`](crate::Project::underscores).
+    /// The defaults of a stack. A project always has those of Docker Compose.
+    pub dialect: Dialect,
+    /// Whether containers are named as by Compose 1: `shop_web_1`.
     pub underscores: bool,
     /// What a [`Document`](crate::Document) leaves as it is written.
     pub unresolved: Unresolved,
     /// Where all files are read from.
     pub file_system: FileSystem,
+}
+
+/// The tool whose defaults apply where Docker Compose and Swarm read a file differently.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Dialect {
+    /// Containers are named after their tasks. Without `restart`, a service is restarted whenever
+    /// it exits.
+    #[default]
+    Swarm,
+    /// Containers have Docker Compose's names and labels. Without `restart`, a service that exits
+    /// with 0 is finished.
+    Compose,
 }
 
 /// The parts of compose files that can be left as they are written.

@@ -36,16 +36,12 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
             continue;
         };
         let is_needed = (notes.needed.as_ref()).is_none_or(|needed| needed.contains(&key.text));
-        if notes.only_outline || !is_needed {
-            for key in ["env_file", "secrets", "configs"] {
-                service.remove(key);
-            }
+        let reads_files = is_needed && !notes.only_outline;
+        container(service, &path, reads_files, environment, notes)?;
+        for (index, hook) in hooks(service).enumerate() {
+            let path = path.key("pre_start").index(index);
+            container(hook, &path, reads_files, environment, notes)?;
         }
-        if !notes.unresolved.variables {
-            variables(service, &path, environment, notes)?;
-            labels(service, &path, environment, notes)?;
-        }
-        volumes(service, environment, notes);
         build(service, environment, notes);
         watched_paths(service, environment, notes);
         if notes.unresolved.defaults {
@@ -56,11 +52,51 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
         if add_default_network(service, at) {
             default = default.or(Some(at));
         }
+
+        // A hook that names no network has those of its service.
+        for hook in hooks(service) {
+            if hook.given("networks").is_some() || hook.given("network_mode").is_some() {
+                bridge_mode(hook, notes);
+                if add_default_network(hook, at) {
+                    default = default.or(Some(at));
+                }
+            }
+        }
     }
     if let Some(at) = default {
         declare_default_network(root, at);
     }
     Ok(())
+}
+
+/// Resolves the keys that a service and a `pre_start` hook have in common.
+fn container(
+    keys: &mut Map,
+    path: &Path,
+    reads_files: bool,
+    environment: &Environment,
+    notes: &Notes,
+) -> Result<()> {
+    if !reads_files {
+        for key in ["env_file", "secrets", "configs"] {
+            keys.remove(key);
+        }
+    }
+    if !notes.unresolved.variables {
+        variables(keys, path, environment, notes)?;
+        labels(keys, path, environment, notes)?;
+    }
+    volumes(keys, environment, notes);
+    Ok(())
+}
+
+/// Returns the `pre_start` hooks of a service.
+fn hooks(service: &mut Map) -> impl Iterator<Item = &mut Map> {
+    let items = match service.get_mut("pre_start").map(|node| &mut node.value) {
+        Some(Value::List(items)) => items.as_mut_slice(),
+        _ => &mut [],
+    };
+    items.iter_mut().filter_map(Node::as_map_mut)
 }
 
 fn entries<'a>(root: &'a mut Map, section: &str) -> impl Iterator<Item = (&'a Key, &'a mut Node)> {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use compose::{Owner, Project, Service};
+use compose::{Project, Service};
 use engine::{Container, Release, Status};
 use model::http::Site;
 
@@ -353,13 +353,17 @@ impl<'a> Run<'a> {
             .filter(|on| on.restart)
             .flat_map(|on| self.containers_of(&on.service))
             .filter(|other| !labels::get(other, labels::REPLACES).is_empty());
-        let mut owners = service
-            .host
-            .namespace_owners()
-            .filter_map(|owner| match owner {
-                Owner::Service(name) => self.containers_of(name).into_iter().next(),
-                Owner::Container(name) => self.runner.engine.containers().get(name).ok(),
-            });
+        let shares = service.spec.task.shares.iter();
+        let mut owners =
+            shares
+                .filter(|share| share.is_namespace())
+                .filter_map(|share| match share.service() {
+                    Some(name) => {
+                        let name = self.project.short_name(name);
+                        self.containers_of(name).into_iter().next()
+                    }
+                    None => self.runner.engine.containers().get(&share.owner).ok(),
+                });
         watched.any(|other| Some(other.record.created) > started)
             || owners.any(|owner| owner.state.started_at > started)
     }

@@ -8,25 +8,22 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use compose::{Hook, HostOptions};
 use engine::{Container, ExecSpec, Status};
+use model::{Hook, TaskSpec};
 
 use crate::error::{Error, Result};
 use crate::labels;
 use crate::readiness::Verdict;
 use crate::runner::{Runner, indented};
 
-/// How long a `pre_stop` hook may run, unless `stop_grace_period` is longer.
-const PRE_STOP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The most bytes of a hook's output that are shown.
 const MAX_OUTPUT: u64 = 64 << 10;
 
 /// The labels for the hooks of a service.
-pub(crate) fn labels(host: &HostOptions) -> impl Iterator<Item = (String, String)> {
+pub(crate) fn labels(task: &TaskSpec) -> impl Iterator<Item = (String, String)> {
     let all = [
-        (labels::PRE_START, &host.pre_start),
-        (labels::POST_START, &host.post_start),
-        (labels::PRE_STOP, &host.pre_stop),
+        (labels::POST_START, &task.post_start),
+        (labels::PRE_STOP, &task.pre_stop),
     ];
     let given = all.into_iter().filter(|(_, hooks)| !hooks.is_empty());
     given.map(|(label, hooks)| (label.to_owned(), serde_json::json!(hooks).to_string()))
@@ -61,7 +58,6 @@ impl Runner<'_> {
             privileged,
             working_dir,
             environment,
-            image: _,
         } = hook.clone();
         let spec = ExecSpec {
             command,
@@ -146,7 +142,7 @@ impl Runner<'_> {
     /// nothing could stop the container.
     pub(crate) fn before_stop(&self, container: &Container) {
         let grace = container.record.spec.container.stop_timeout.unwrap_or(0);
-        let timeout = PRE_STOP_TIMEOUT.max(Duration::from_secs(grace.unsigned_abs()));
+        let timeout = Hook::PRE_STOP_TIMEOUT.max(Duration::from_secs(grace.unsigned_abs()));
         for hook in hooks(container, labels::PRE_STOP) {
             let now = self.engine.containers().get(container.id());
             if now.is_ok_and(|now| now.state.status == Status::Running)

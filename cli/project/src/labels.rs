@@ -11,17 +11,15 @@ pub const PROJECT: &str = engine::COMPOSE_PROJECT_LABEL;
 pub const DIRECTORY: &str = engine::COMPOSE_DIRECTORY_LABEL;
 /// The compose files, separated by commas.
 pub const FILES: &str = engine::COMPOSE_FILES_LABEL;
-/// The files of `--env-file`, separated by commas.
-pub(crate) const ENV_FILES: &str = engine::COMPOSE_ENV_FILES_LABEL;
 /// The name of the service.
 pub const SERVICE: &str = engine::COMPOSE_SERVICE_LABEL;
-pub(crate) const NUMBER: &str = "com.docker.compose.container-number";
+pub(crate) const NUMBER: &str = service_container::NUMBER_LABEL;
 /// `True` for a container of `compose run`, else `False`.
-pub(crate) const ONE_OFF: &str = "com.docker.compose.oneoff";
+pub(crate) const ONE_OFF: &str = service_container::ONE_OFF_LABEL;
 /// The hash of the configuration that a container or network was created with.
-pub(crate) const HASH: &str = "com.docker.compose.config-hash";
+pub(crate) const HASH: &str = service_container::HASH_LABEL;
 /// The ID of the image.
-pub(crate) const IMAGE: &str = "com.docker.compose.image";
+pub(crate) const IMAGE: &str = service_container::IMAGE_LABEL;
 /// The name that the files have for the image, if the container was created from its ID.
 pub(crate) const IMAGE_NAME: &str = "mini.compose.image-name";
 /// A digest of the writable files that were sent over ssh, so that an edit replaces the container.
@@ -47,8 +45,6 @@ pub(crate) const MOUNTED_FILES: &str = "mini.compose.mounted-files";
 pub(crate) const HOOK: &str = "com.docker.compose.hook";
 /// The version of Docker Compose, if that has created the object.
 pub(crate) const VERSION: &str = "com.docker.compose.version";
-/// The `pre_start` hooks, as JSON.
-pub(crate) const PRE_START: &str = "mini.compose.pre-start";
 /// The `post_start` hooks, as JSON.
 pub(crate) const POST_START: &str = "mini.compose.post-start";
 /// The `pre_stop` hooks, as JSON.
@@ -88,20 +84,11 @@ pub fn final_name(container: &Container) -> &str {
     container.final_name()
 }
 
-/// The labels for dependencies, which have the short names of services.
-pub(crate) fn of_dependencies(dependencies: &[Dependency]) -> Vec<(&'static str, String)> {
-    let entry = |on: &Dependency| {
-        let condition = notation::word(on.condition());
-        format!("{}:{condition}:{}", on.service, on.restart)
-    };
-    let all: Vec<String> = dependencies.iter().map(entry).collect();
+/// Returns the label [`OPTIONAL`] for dependencies with short names, if any of them is optional.
+pub(crate) fn of_optional(dependencies: &[Dependency]) -> Option<(String, String)> {
     let optional = dependencies.iter().filter(|on| on.optional);
-    let optional: Vec<&str> = optional.map(|on| on.service.as_str()).collect();
-    let mut labels = vec![(DEPENDS_ON, all.join(","))];
-    if !optional.is_empty() {
-        labels.push((OPTIONAL, optional.join(",")));
-    }
-    labels
+    let names: Vec<&str> = optional.map(|on| on.service.as_str()).collect();
+    (!names.is_empty()).then(|| (OPTIONAL.to_owned(), names.join(",")))
 }
 
 /// The dependencies that a container was created with.
@@ -148,11 +135,8 @@ mod tests {
         let read = parse_dependencies(text, "setup");
         assert_eq!(read[0].condition(), DependencyCondition::Healthy);
         assert_eq!(
-            of_dependencies(&read),
-            [
-                (DEPENDS_ON, text.to_owned()),
-                (OPTIONAL, "setup".to_owned())
-            ]
+            of_optional(&read),
+            Some((OPTIONAL.to_owned(), "setup".to_owned()))
         );
         assert_eq!(parse_dependencies("", ""), []);
     }

@@ -10,9 +10,9 @@ use spec::mount::normal;
 use spec::writer::{Conflict, Verdict, WriteAccess, judge};
 
 use crate::error::{Error, Result};
-use crate::labels;
 use crate::runner::{Runner, has_files};
 use crate::writers::writers;
+use crate::{desired, labels};
 
 impl Runner<'_> {
     /// Refuses services that would write to the volumes of another project. Warns of folders that
@@ -101,7 +101,7 @@ impl Runner<'_> {
 
     fn warn_of_lost_data(&self, old: &Container, service: &Service) {
         // The files don't say which mounts it gets from others.
-        if !service.host.volumes_from.is_empty() {
+        if desired::has_volumes_from(service) {
             return;
         }
         let wanted = wanted_mounts(service);
@@ -124,7 +124,7 @@ impl Runner<'_> {
                 _ => return None,
             };
             Some(DataMount {
-                source: with_subpath(source, mount.subpath.as_ref()),
+                source: with_subpath(source, mount.subpath.as_deref()),
                 target: normal(&mount.target),
                 is_writable: true,
             })
@@ -142,7 +142,7 @@ fn wanted_mounts(service: &Service) -> Vec<DataMount> {
     let describe = |mount: &model::MountSpec| {
         let target = normal(Path::new(&mount.target));
         DataMount {
-            source: with_subpath(Path::new(&mount.source), service.host.subpaths.get(&target)),
+            source: with_subpath(Path::new(&mount.source), mount.subpath().map(Path::new)),
             target,
             is_writable: !mount.read_only,
         }
@@ -157,6 +157,6 @@ fn wanted_mounts(service: &Service) -> Vec<DataMount> {
         .collect()
 }
 
-fn with_subpath(source: &Path, subpath: Option<&PathBuf>) -> PathBuf {
+fn with_subpath(source: &Path, subpath: Option<&Path>) -> PathBuf {
     subpath.map_or_else(|| source.to_owned(), |part| below(source, part))
 }

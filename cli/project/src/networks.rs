@@ -131,12 +131,11 @@ fn check_addresses(service: &Service, network: &NetworkSpec) -> Result<()> {
         .addresses
         .get(name)
         .and_then(|text| text.parse().ok());
-    let ip6 = service
-        .host
-        .endpoints
-        .get(name)
-        .and_then(|endpoint| endpoint.ip6);
-    for address in ip4.into_iter().chain(ip6.map(IpAddr::V6)) {
+    let mut attachments = service.spec.task.networks.iter();
+    let ip6: Option<IpAddr> = attachments
+        .find(|attachment| attachment.network == *name)
+        .and_then(|attachment| attachment.ipv6_address.as_ref()?.parse().ok());
+    for address in ip4.into_iter().chain(ip6) {
         if !network
             .subnets
             .iter()

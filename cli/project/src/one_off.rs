@@ -55,6 +55,7 @@ impl Runner<'_> {
         }
         (spec.restart, spec.port_group) = (RestartPolicy::No, None);
         (spec.mac_address, spec.http) = (None, None);
+        spec.pre_start.clear();
         let labels = &mut spec.container.labels;
         labels.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
         for label in [labels::NUMBER, labels::PRE_STOP] {

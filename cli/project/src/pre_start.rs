@@ -1,19 +1,14 @@
-//! The hook `pre_start`: containers that run to their end before a service starts, with its
-//! volumes, networks and variables.
+//! The hook `pre_start`: containers that run to their end before a service starts.
 
 use std::sync::OnceLock;
 
-use compose::Hook;
 use engine::{Container, RunSpec};
-use spec::container::ContainerConfig;
-use spec::mode::PullPolicy;
 use spec::mount::VolumesFrom;
-use spec::network::{NetworkAttach, NetworkEndpoint};
 
 use crate::error::{Error, Result};
+use crate::labels;
 use crate::readiness::Verdict;
 use crate::runner::{Runner, is_active};
-use crate::{hooks, labels};
 
 /// Runs the hooks of one service once, however many of its replicas start. It holds the reason if
 /// they have failed.
@@ -45,10 +40,7 @@ impl PreStart {
 
 impl Runner<'_> {
     fn before_start(&self, container: &Container) -> Result<()> {
-        for (index, hook) in hooks::hooks(container, labels::PRE_START)
-            .into_iter()
-            .enumerate()
-        {
+        for (index, hook) in container.record.spec.pre_start.iter().enumerate() {
             self.remove_hook_containers(|service| service == labels::service(container))?;
             let own = self.engine.containers().create(&spec(container, hook))?;
             let name = format!("pre_start[{index}]");
@@ -93,43 +85,26 @@ impl Runner<'_> {
 }
 
 /// The container of a hook. It has no hash, so no command takes it for one of the service.
-fn spec(container: &Container, hook: Hook) -> RunSpec {
-    let service = &container.record.spec;
-    let labels = [
+fn spec(container: &Container, hook: &RunSpec) -> RunSpec {
+    let mut spec = hook.clone();
+    for (name, value) in [
         (labels::PROJECT, labels::get(container, labels::PROJECT)),
         (labels::SERVICE, labels::service(container)),
         (labels::HOOK, "pre_start"),
-    ];
-    // It must not get the requests for the service.
-    let nameless = |attach: &NetworkAttach| match attach {
-        NetworkAttach::Network(on) => NetworkAttach::Network(NetworkEndpoint::new(&on.network)),
-        other => other.clone(),
-    };
-    RunSpec {
-        container: ContainerConfig {
-            image: hook
-                .image
-                .unwrap_or_else(|| container.record.image_id.clone()),
-            command: hook.command,
-            user: hook.user,
-            privileged: hook.privileged,
-            workdir: hook.working_dir,
-            env: [service.container.env.clone(), hook.environment].concat(),
-            labels: labels
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .into(),
-            ..ContainerConfig::default()
-        },
-        pull: PullPolicy::Never,
-        networks: service.networks.iter().map(nameless).collect(),
-        volumes_from: vec![VolumesFrom {
-            container: container.id().to_owned(),
-            read_only: None,
-        }],
-        write_access: service.write_access.clone(),
-        platform: service.platform.clone(),
-        userns: service.userns,
-        runtime: service.runtime.clone(),
-        ..RunSpec::default()
+    ] {
+        let labels = &mut spec.container.labels;
+        labels.insert(name.to_owned(), value.to_owned());
     }
+
+    // The name may mean another image by now.
+    if spec.container.image == labels::image_name(container) {
+        spec.image_id = Some(container.record.image_id.clone());
+    }
+    let of_service = VolumesFrom {
+        container: container.id().to_owned(),
+        read_only: None,
+    };
+    spec.volumes_from.insert(0, of_service);
+    spec.write_access = container.record.spec.write_access.clone();
+    spec
 }

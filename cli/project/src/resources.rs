@@ -62,9 +62,11 @@ impl Runner<'_> {
                 };
                 write(&directory, &path, &file).map_err(Error::io("write", &path))?;
             }
-            for file in desired::files(project, service, &salt)? {
-                let path = directory.join(&file.name);
-                write(&directory, &path, &file).map_err(Error::io("write", &path))?;
+            for reader in service.with_hooks() {
+                for file in desired::files(project, reader, &salt)? {
+                    let path = directory.join(&file.name);
+                    write(&directory, &path, &file).map_err(Error::io("write", &path))?;
+                }
             }
         }
         Ok(())

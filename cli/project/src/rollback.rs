@@ -49,13 +49,9 @@ impl RollbackTarget {
 /// Whether a rollback leaves a service out. One whose container others share can't be spared.
 pub(crate) fn is_skipped(project: &Project, service: &Service) -> bool {
     let application: Vec<_> = project.services.iter().map(|other| &other.spec).collect();
-    let mut owners = project
-        .services
-        .iter()
-        .flat_map(|other| other.host.owners());
+    let mut others = project.services.iter();
     release::is_awaited(&service.spec, &application)
-        && !owners
-            .any(|owner| matches!(owner, compose::Owner::Service(name) if *name == service.name))
+        && !others.any(|other| other.shares_with(service))
 }
 
 /// Whether a rollback to this version keeps the container of a job. It removes any other, because

@@ -1,11 +1,11 @@
 //! Brings the services of a project to the state that its files describe. Each service has its own
 //! thread, which waits only for the services that it depends on.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use compose::{Owner, Project, Service};
+use compose::{Project, Service};
 use engine::{Container, State};
 use model::http::Site;
 use orchestrator::rollout::DEFAULT_MONITOR;
@@ -242,17 +242,15 @@ impl Runner<'_> {
         directory: &'a Path,
         containers_of: impl Fn(&str) -> Vec<Container>,
     ) -> Result<(Template<'a>, Vec<PathBuf>)> {
-        let mut owners = BTreeMap::new();
-        for owner in service.host.owners() {
-            let container = match owner {
-                Owner::Container(name) => self.engine.containers().get(name)?,
-                Owner::Service(name) => {
-                    containers_of(name).into_iter().next().ok_or_else(|| {
-                        Error::NotReady(format!("its dependency {name} has no container"))
-                    })?
-                }
+        let mut owners = HashMap::new();
+        for share in service.shares() {
+            let container = match share.service().map(|owner| project.short_name(owner)) {
+                None => self.engine.containers().get(&share.owner)?,
+                Some(name) => containers_of(name).into_iter().next().ok_or_else(|| {
+                    Error::NotReady(format!("its dependency {name} has no container"))
+                })?,
             };
-            owners.insert(owner.clone(), container.record.id);
+            owners.insert(share.clone(), container.record.id);
         }
 
         let images = self.engine.images();

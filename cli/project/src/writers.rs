@@ -7,6 +7,8 @@ use compose::{Project, Service};
 use model::MountKind;
 use spec::writer::{Owner, WriteAccess, Writer};
 
+use crate::desired::has_volumes_from;
+
 /// Tells the engine why the containers of a service may write to their volumes.
 pub(crate) fn write_access(project: &Project, service: &Service) -> BTreeMap<String, WriteAccess> {
     let access = |(volume, writer)| (volume, WriteAccess::Service(writer));
@@ -19,8 +21,7 @@ pub(crate) fn writers(project: &Project, service: &Service) -> BTreeMap<String, 
         // What a service inherits with `volumes_from` is not known here, nor what a disabled one
         // mounts.
         let others = project.services.iter().filter(|other| {
-            !other.host.volumes_from.is_empty()
-                || written(other).any(|theirs| theirs.source == mount.source)
+            has_volumes_from(other) || written(other).any(|theirs| theirs.source == mount.source)
         });
         let version = others.map(|other| &other.name).chain(&project.disabled);
         let writer = Writer {

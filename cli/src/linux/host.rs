@@ -148,6 +148,11 @@ impl ThisHost for Linux {
             .map_err(|error| Failure::of(&error))
     }
 
+    fn network_names(&self, invocation: &Invocation) -> Result<Vec<String>, Failure> {
+        let networks = invocation.engine_without_heal()?.networks().list()?;
+        Ok(networks.into_iter().map(|network| network.name).collect())
+    }
+
     fn has_container(&self, name: &str, invocation: &Invocation) -> bool {
         invocation
             .engine_without_heal()

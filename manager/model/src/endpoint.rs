@@ -170,6 +170,9 @@ pub struct Endpoint {
     /// Whether it is about to stop. A task also counts as draining if its node doesn't answer.
     #[prost(enumeration = "EndpointRole", tag = "8")]
     pub role: i32,
+    /// The name that Docker Compose would give its container; empty if it has Swarm's names.
+    #[prost(string, tag = "42")]
+    pub container_name: String,
 }
 
 /// Which requests the HTTP ingress may send to a task.

@@ -7,6 +7,7 @@
 //! and a test compares them. Fields are only ever added.
 
 pub mod alerting;
+mod attachment;
 pub mod autoscale;
 pub mod claim;
 pub mod cluster;
@@ -15,17 +16,20 @@ pub mod container;
 pub mod endpoint;
 pub mod following;
 pub mod gate;
+mod hook;
 mod hosts;
 pub mod http;
 pub mod image;
 mod job;
 pub mod key;
 mod meta;
+mod naming;
 pub mod network;
 pub mod node;
 pub mod notation;
 pub mod periodic;
 pub mod pinning;
+mod placement;
 mod port;
 pub mod readiness;
 pub mod reason;
@@ -35,6 +39,7 @@ pub mod retention;
 pub mod rollout;
 pub mod secret;
 pub mod service;
+mod share;
 pub mod site;
 pub mod stack;
 pub mod storage;
@@ -45,6 +50,7 @@ pub mod volume;
 pub mod wire;
 
 pub use alerting::Alerting;
+pub use attachment::{NetworkAttachment, NodeAttachment, NodeNetwork};
 pub use autoscale::{Autoscale, Autoscaled};
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume, is_anonymous_volume_of};
 pub use cluster::{
@@ -52,25 +58,29 @@ pub use cluster::{
 };
 pub use config::{Config, ConfigSpec};
 pub use container::{
-    CommandLine, ContainerError, ContainerSpec, FileError, FileKind, FileReference, FilesContent,
-    Folder, HealthCheck, MountKind, MountSpec, MountedFile, ProjectFiles, RegistryAuth,
+    BlockIo, CommandLine, ContainerError, ContainerOptions, ContainerSpec, FileError, FileKind,
+    FileReference, FilesContent, Folder, HealthCheck, MountKind, MountSpec, MountedFile,
+    ParsedOptions, ProjectFiles, RegistryAuth,
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointRole, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
 };
 pub use following::Following;
 pub use gate::{GateWait, Latch};
+pub use hook::{Hook, PreStart};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
 pub use http::{HttpRules, Maintenance, ResponseCounts};
 pub use image::{ClusterImage, ImageBlob};
 pub use key::{BuildSpec, DeployKey};
 pub use meta::Meta;
+pub use naming::{ComposeNaming, ComposeOrigin, short_name};
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{
     AddressRange, Availability, Certificate, ManagerMember, Node, NodeDescription, NodeRole,
     NodeShutdown, NodeSpec, NodeState, NodeStatus, Platform, Resources, ShutdownPhase,
 };
 pub use periodic::PeriodicJob;
+pub use placement::{Placement, SpreadPreference};
 pub use port::{HostIpError, PortProtocol, PortSpec, PublishMode};
 pub use readiness::{ExpectedPorts, Listening};
 pub use reason::{Reason, ReasonKind};
@@ -80,11 +90,11 @@ pub use rollout::{Rollout, RolloutState, SiteBaseline, TrialProgress};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
     Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec, FailureAction, GateSpec,
-    Global, GlobalJob, NetworkAttachment, OneOff, Placement, Replicated, ReplicatedJob,
-    ResourceSpec, RestartCondition, RestartPolicy, Revision, Service, ServiceAllocation,
-    ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
-    VirtualAddress,
+    Global, GlobalJob, OneOff, Replicated, ReplicatedJob, ResourceSpec, RestartCondition,
+    RestartPolicy, Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec, TaskSpec,
+    UpdateConfig, UpdateOrder, VirtualAddress,
 };
+pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::{Timestamp, stop};
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};

@@ -16,6 +16,22 @@ pub fn pin(spec: &mut ServiceSpec, image: &str, digest: &impl Display, found: &[
     spec.task.placement.platforms = platforms;
 }
 
+/// Gives each `pre_start` hook without an image of its own the version that its service runs.
+pub fn lend_images(services: &mut [ServiceSpec]) {
+    for index in 0..services.len() {
+        let name = services[index].task.image_lender();
+        let Some(lender) = services.iter().find(|other| Some(&*other.name) == name) else {
+            continue;
+        };
+
+        let lender = lender.task.clone();
+        let hook = &mut services[index].task;
+        hook.container.image = lender.container.image;
+        hook.container.registry_auth = lender.container.registry_auth;
+        hook.placement.platforms = lender.placement.platforms;
+    }
+}
+
 /// Returns the name of an image with its tag, which is `latest` if it has none.
 pub fn tagged(image: &str) -> String {
     if image.rsplit('/').next().unwrap_or_default().contains(':') {

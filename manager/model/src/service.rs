@@ -6,7 +6,9 @@ use spec::Timestamp;
 
 use crate::triggers::Triggers;
 use crate::{
-    Autoscale, Autoscaled, ContainerSpec, GateWait, Latch, Meta, PortSpec, Resources, Rollout,
+    Autoscale, Autoscaled, ComposeNaming, ContainerSpec, GateWait, Hook, Latch, Meta,
+    NetworkAttachment, NodeAttachment, Placement, PortSpec, PreStart, Resources, Rollout, Share,
+    ShareKind,
 };
 
 /// A service: its specification, and the managers' state of it.
@@ -216,6 +218,24 @@ pub struct TaskSpec {
     /// Set if the task is a single command that `compose run` has asked for.
     #[prost(message, optional, tag = "7")]
     pub one_off: Option<OneOff>,
+    /// The networks of its node that it is attached to.
+    #[prost(message, repeated, tag = "42")]
+    pub node_networks: Vec<NodeAttachment>,
+    /// The namespaces and volumes that it takes from other containers.
+    #[prost(message, repeated, tag = "43")]
+    pub shares: Vec<Share>,
+    /// Set if the task is a `pre_start` hook of another service.
+    #[prost(message, optional, tag = "44")]
+    pub pre_start: Option<PreStart>,
+    /// The commands that run in the container after its start.
+    #[prost(message, repeated, tag = "45")]
+    pub post_start: Vec<Hook>,
+    /// The commands that run in the container before it is stopped.
+    #[prost(message, repeated, tag = "46")]
+    pub pre_stop: Vec<Hook>,
+    /// Set if its container has the name and the labels that Docker Compose would give it.
+    #[prost(message, optional, tag = "47")]
+    pub naming: Option<ComposeNaming>,
 }
 
 /// A command that runs once, with the settings of a service. It is the only task of a job, which
@@ -323,53 +343,51 @@ pub enum RestartCondition {
     None = 2,
 }
 
-/// Where tasks may run.
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Placement {
-    /// `node.labels.disk == ssd`: all must hold.
-    #[prost(string, repeated, tag = "1")]
-    pub constraints: Vec<String>,
-    /// Spread evenly over the values of these, most important first.
-    #[prost(message, repeated, tag = "2")]
-    pub preferences: Vec<SpreadPreference>,
-    /// Most tasks of the service on one node; 0 for any number.
-    #[prost(uint64, tag = "3")]
-    pub max_replicas_per_node: u64,
-    /// Platforms that its image runs on; none for any.
-    #[prost(message, repeated, tag = "4")]
-    pub platforms: Vec<crate::Platform>,
-    /// Whether running tasks are moved to nodes that have fewer.
-    #[prost(bool, tag = "5")]
-    pub rebalance: bool,
-    /// Whether tasks may start on any node, whatever they have left in volumes and bind mounts.
-    #[prost(bool, tag = "6")]
-    pub stateless: bool,
-    /// Whether tasks need a lease, so that a slot never has two of them running.
-    #[prost(bool, tag = "7")]
-    pub at_most_one: bool,
-}
+impl TaskSpec {
+    /// Returns the full names of the services whose namespaces or volumes it shares. A name may
+    /// come twice.
+    pub fn owners(&self) -> impl Iterator<Item = &str> {
+        self.shares.iter().filter_map(Share::service)
+    }
 
-/// Tasks are spread evenly over the values of a label.
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct SpreadPreference {
-    /// The node attribute, such as `node.labels.zone`, `engine.labels.rack` or `node.hostname`.
-    #[prost(string, tag = "1")]
-    pub over: String,
-    /// The maximum difference between two values. Tasks wait rather than exceed it. 0 for a
-    /// preference only.
-    #[prost(uint32, tag = "2")]
-    pub max_skew: u32,
-}
+    /// Returns the names of the containers of its node that it shares something with, or links to.
+    pub fn containers_of_node(&self) -> impl Iterator<Item = &str> {
+        let shared = self.shares.iter().filter(|share| share.of_container);
+        let links = self.container.options.external_links.iter();
+        let linked = links.filter_map(|link| link.split(':').next());
+        shared.map(|share| share.owner.as_str()).chain(linked)
+    }
 
-/// A network that tasks are attached to.
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct NetworkAttachment {
-    /// Name or id of the network; `host` and `none` are those of the node.
-    #[prost(string, tag = "1")]
-    pub network: String,
-    /// Further names on it.
-    #[prost(string, repeated, tag = "2")]
-    pub aliases: Vec<String>,
+    /// Whether it is on the networks of another container, and has none of its own.
+    pub fn shares_network(&self) -> bool {
+        self.shares
+            .iter()
+            .any(|share| share.kind() == ShareKind::Network)
+    }
+
+    /// Whether its container has an address that no other may have at the same time.
+    pub fn has_fixed_address(&self) -> bool {
+        let of_node = self.node_networks.iter().map(|on| &on.attachment);
+        let mut attachments = self.networks.iter().chain(of_node);
+
+        !self.container.options.mac_address.is_empty()
+            || attachments.any(|on| on.mac_address.is_some() || on.ipv6_address.is_some())
+            || self
+                .node_networks
+                .iter()
+                .any(|on| on.ipv4_address.is_some())
+    }
+
+    /// Returns the full name of the service whose image it runs, if it is such a `pre_start` hook.
+    pub fn image_lender(&self) -> Option<&str> {
+        let hook = self.pre_start.as_ref()?;
+        (!hook.has_own_image).then_some(&hook.service)
+    }
+
+    /// Returns the `container_name` of its compose file, if it has Docker Compose's names.
+    pub fn container_name(&self) -> Option<&str> {
+        self.naming.as_ref()?.container_name.as_deref()
+    }
 }
 
 impl ServiceSpec {

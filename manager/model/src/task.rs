@@ -1,5 +1,6 @@
 //! A unit of work: one attempt to run a container.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use spec::Timestamp;
@@ -83,6 +84,10 @@ pub struct Task {
     /// managers stops their tasks after this one.
     #[prost(string, repeated, tag = "24")]
     pub dependencies: Vec<String>,
+    /// The IDs of the tasks whose namespaces or volumes it shares, by the names of their services.
+    /// They are set once, when these tasks and this one have the same node.
+    #[prost(btree_map = "string, string", tag = "42")]
+    pub owners: BTreeMap<String, String>,
 }
 
 /// What a node needs from the managers to apply [`spec::stop`] to a task.

@@ -29,7 +29,7 @@
 //! - [`status`]: the progress of a service, for people. [`stability`]: whether its tasks work.
 //! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints.
 //!   [`data`]: which nodes have the volumes and directories that a task needs. [`volumes`]: their
-//!   moves, replicas and backups.
+//!   moves, replicas and backups. `pod`: services that share a namespace or volumes.
 //! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers.
 //!   [`endpoints`]: where the tasks of services are reached.
 //! - [`stack`]: deployments and removals of stacks. [`autoscale`]: changes of the number of
@@ -129,6 +129,7 @@ pub mod images;
 pub mod keys;
 pub mod plan;
 pub mod planner;
+mod pod;
 pub mod reaper;
 pub mod release;
 pub mod rollout;

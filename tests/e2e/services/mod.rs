@@ -7,6 +7,7 @@ mod alerts;
 mod applications;
 mod backups;
 mod bad_nodes;
+mod compose_keys;
 mod contexts;
 mod data;
 mod docker_api;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Config, Network, NetworkAttachment, Revision, Secret, Task};
+use model::{Config, Network, NetworkAttachment, Revision, STACK_LABEL, Secret, Task};
 
 /// All that a node needs to run one task.
 #[derive(Clone, Debug)]
@@ -46,7 +46,27 @@ impl AssignedTask {
         self.task.leased || self.revision.task.placement.at_most_one
     }
 
-    /// The name of its container: `<service>.<slot>.<task id>`.
+    /// Returns the name of its stack, and that of its service in the files of the stack.
+    pub fn names_in_stack(&self) -> Option<(&str, &str)> {
+        let stack = self.revision.task.container.labels.get(STACK_LABEL)?;
+        Some((stack, model::short_name(stack, &self.revision.service_name)))
+    }
+
+    /// Returns the name that Docker Compose would give its container, if it is to have that.
+    pub fn compose_name(&self) -> Option<String> {
+        let spec = &self.revision.task;
+        let (stack, service) = self.names_in_stack()?;
+
+        Some(match spec.naming.as_ref()? {
+            // The name of its service ends with `-run-` and a random text.
+            naming if spec.one_off.is_some() && naming.container_name.is_none() => {
+                format!("{stack}-{service}")
+            }
+            naming => naming.container(stack, service, self.task.slot),
+        })
+    }
+
+    /// The name of its container that no other has: `<service>.<slot>.<task id>`.
     pub fn container_name(&self) -> String {
         format!(
             "{}.{}",

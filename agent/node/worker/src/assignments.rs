@@ -8,7 +8,7 @@ use std::time::Duration;
 use api::v1::assignment::Object;
 use api::v1::assignment_key::Kind;
 use api::v1::{Assignment, AssignmentKey};
-use model::{Config, EndpointState, Network, PublishMode, Revision, Slice, Task};
+use model::{Config, EndpointState, Network, PublishMode, Revision, Slice, Task, TaskSpec};
 
 use crate::assigned_task::{AssignedTask, is_named, is_of_every_node};
 use crate::drain::StopPlan;
@@ -144,10 +144,15 @@ impl Assignments {
         self.tasks.remove(task);
     }
 
+    /// Returns what a task runs, if that has arrived.
+    pub(crate) fn spec(&self, task: &Task) -> Option<&TaskSpec> {
+        let id = Revision::id_of(&task.service_id, task.revision);
+        Some(&self.revisions.get(&id)?.task)
+    }
+
     /// A task's stop grace period, if set.
     pub(crate) fn grace(&self, task: &Task) -> Option<Duration> {
-        let id = Revision::id_of(&task.service_id, task.revision);
-        let grace = self.revisions.get(&id)?.task.container.stop_grace_ms?;
+        let grace = self.spec(task)?.container.stop_grace_ms?;
         Some(Duration::from_millis(grace))
     }
 
@@ -262,12 +267,7 @@ mod tests {
             source: "password".to_owned(),
             ..FileReference::default()
         });
-        revision.task.networks = ["host", "front"]
-            .map(|network| NetworkAttachment {
-                network: network.to_owned(),
-                aliases: Vec::new(),
-            })
-            .to_vec();
+        revision.task.networks = ["host", "front"].map(NetworkAttachment::new).to_vec();
         let mut secret = Secret {
             id: "x".to_owned(),
             ..Secret::default()

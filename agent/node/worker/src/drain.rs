@@ -3,15 +3,16 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use model::StopPolicy;
+use model::{Hook, StopPolicy};
 use spec::Timestamp;
 use spec::stop::{Drain, DrainStep, Loss, OVERTIME, Program, Traffic, page_time};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::event::Event;
 use crate::executor::Executor;
 use crate::failure::Failure;
+use crate::hooks;
 
 /// The minimum interval between connection counts. It grows if counting is slow.
 const LOOK: Duration = Duration::from_millis(200);
@@ -50,6 +51,8 @@ pub(crate) enum StopProgress {
     Overtime,
     /// Its work is cut short.
     Lost(Loss),
+    /// A `pre_stop` hook has failed.
+    HookFailed(Failure),
 }
 
 /// The stop of one task.
@@ -59,6 +62,8 @@ pub(crate) struct Stop {
     pub(crate) addresses: Vec<IpAddr>,
     /// The stop grace period; `None` uses the container's.
     pub(crate) grace: Option<Duration>,
+    /// Its `pre_stop` hooks.
+    pub(crate) hooks: Vec<Hook>,
     pub(crate) plan: watch::Receiver<StopPlan>,
     /// The worker, which reports the progress; not kept alive by this.
     pub(crate) events: mpsc::WeakUnboundedSender<Event>,
@@ -117,6 +122,22 @@ impl Stop {
         if reported.is_some() {
             self.report(StopProgress::Draining(0));
         }
+    }
+
+    /// Runs its `pre_stop` hooks. A failure is only reported, or nothing could stop the task.
+    pub(crate) async fn run_hooks(&self, executor: &dyn Executor) {
+        let limit = Hook::PRE_STOP_TIMEOUT.max(self.grace.unwrap_or_default());
+        let running = hooks::run(executor, &self.container, "pre_stop", &self.hooks);
+
+        let failure = match timeout(limit, running).await {
+            Ok(Ok(())) => return,
+            Ok(Err(failure)) => failure,
+            Err(_) => Failure::Invalid(format!(
+                "its pre_stop hook took more than {} s",
+                limit.as_secs()
+            )),
+        };
+        self.report(StopProgress::HookFailed(failure));
     }
 
     /// Decides whether the task may still run the time `waited` after its signal, although its

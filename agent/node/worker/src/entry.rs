@@ -1,13 +1,15 @@
 //! A task of this node: its desired and observed state.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Cause, Health, Task, TaskState, TaskStatus};
+use model::{Cause, Health, Hook, Task, TaskState, TaskStatus};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::drain::{self, Stop, StopPlan, StopProgress};
 use crate::event::Event;
 use crate::executor::Container;
+use crate::failure::Failure;
 use crate::listening::PortWatch;
 use crate::step::{Action, Desired, Observed};
 
@@ -18,6 +20,14 @@ pub(crate) struct Entry {
     /// The stop grace period; `None` uses the container's.
     pub(crate) grace: Option<Duration>,
     stop_plan: watch::Sender<StopPlan>,
+    /// The hooks that run before it is stopped.
+    pub(crate) pre_stop: Vec<Hook>,
+    /// Whether the `post_start` hooks have run since its container was started.
+    pub(crate) has_run_hooks: bool,
+    /// Dropping it stops the `post_start` hook that runs.
+    pub(crate) needs_hooks: Option<oneshot::Sender<()>>,
+    /// See [`Task::owners`].
+    pub(crate) owners: BTreeMap<String, String>,
     /// Whether this node has stopped routing to it.
     withdrawn: bool,
     pub(crate) container: Option<String>,
@@ -45,6 +55,10 @@ impl Entry {
             status,
             grace: None,
             stop_plan: watch::Sender::default(),
+            pre_stop: Vec::new(),
+            has_run_hooks: false,
+            needs_hooks: None,
+            owners: BTreeMap::new(),
             withdrawn: false,
             container: None,
             observed: Observed::Missing,
@@ -83,11 +97,35 @@ impl Entry {
         self.container = Some(container.id);
     }
 
+    /// Whether the managers want it to end.
+    pub(crate) fn is_told_to_end(&self) -> bool {
+        !self.wanted.assigned || self.wanted.desired > TaskState::Running
+    }
+
+    /// Whether its process runs in a namespace, or with the volumes, of the task with this ID.
+    pub(crate) fn runs_with(&self, owner: &str) -> bool {
+        self.observed.is_live() && self.owners.values().any(|id| id == owner)
+    }
+
+    /// Notes the result of its `post_start` hooks. A failure ends the task.
+    pub(crate) fn end_hooks(&mut self, result: Result<(), Failure>) {
+        self.busy = None;
+        self.has_run_hooks = true;
+
+        if let Err(failure) = result
+            && !self.is_told_to_end()
+            && !self.status.state().is_final()
+        {
+            self.status.set_state(TaskState::Failed);
+            self.status.at = jiff::Timestamp::now().into();
+            self.status.message = TaskState::Failed.to_string();
+            self.status.error = failure.to_string();
+        }
+    }
+
     /// The data that this task, which is to stop, still writes to, and that `other` writes to too.
     pub(crate) fn still_writes(&self, other: &Entry) -> Option<&str> {
-        let is_ending = !self.wanted.assigned
-            || self.wanted.desired > TaskState::Running
-            || self.status.state().is_final();
+        let is_ending = self.is_told_to_end() || self.status.state().is_final();
         let may_run = self.observed.is_live() || self.busy == Some(Action::Start);
         let mut written = self.written.iter().filter(|_| is_ending && may_run);
         written
@@ -107,6 +145,10 @@ impl Entry {
         match progress {
             StopProgress::Draining(flows) => status.message = drain::message(flows),
             StopProgress::Overtime => status.in_overtime = true,
+            StopProgress::HookFailed(failure) if status.error.is_empty() => {
+                status.set_cause(Cause::CutShort);
+                status.error = failure.to_string();
+            }
             StopProgress::Lost(loss) if status.error.is_empty() => {
                 status.set_cause(Cause::CutShort);
                 status.error = loss.to_string();
@@ -115,7 +157,7 @@ impl Entry {
                 status.error += &format!("; it {loss}");
             }
             // It was stopped because it has failed, and that says more.
-            StopProgress::Lost(_) => {}
+            StopProgress::Lost(_) | StopProgress::HookFailed(_) => {}
         }
     }
 
@@ -169,6 +211,7 @@ impl Entry {
     pub(crate) fn restart(&mut self, counted: Task) {
         self.restarted = Some(Box::new(counted));
         self.observed = Observed::Created;
+        self.has_run_hooks = false;
         self.ports = PortWatch::default();
         self.status = TaskStatus::default();
         self.status.set_state(TaskState::Ready);
@@ -192,6 +235,7 @@ impl Entry {
             container: self.container.clone()?,
             addresses: addresses.filter_map(|on| on.address.parse().ok()).collect(),
             grace: self.grace,
+            hooks: self.pre_stop.clone(),
             plan: self.stop_plan.subscribe(),
             events,
         })

@@ -31,6 +31,8 @@ pub(crate) enum Event {
     ContainerOf(String, oneshot::Sender<Option<String>>),
     /// An action for a task finished.
     Done(String, Action, Result<Option<Container>, Failure>),
+    /// The `post_start` hooks of a task have ended.
+    HooksEnded(String, Result<(), Failure>),
     /// A task is stopping.
     Stopping(String, StopProgress),
     /// A container's state has changed.

@@ -39,6 +39,7 @@ mod executor;
 mod fabric;
 mod failure;
 mod history_reader;
+mod hooks;
 mod in_place;
 mod listening;
 mod local;

@@ -154,7 +154,23 @@ fn service(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
         let deploy = expect_map(deploy, path)?;
         each(deploy, "labels", &path.key("labels"), pairs)
     })?;
+    each(
+        service,
+        "pre_start",
+        &path.key("pre_start"),
+        |node, path| hooks(node, path, notes),
+    )?;
     merge::unique(service, path, notes);
+    Ok(())
+}
+
+/// Makes the `pre_start` hooks long, which have the keys of a service.
+fn hooks(node: &mut Node, path: &Path, notes: &Notes) -> Result<()> {
+    if let Value::List(hooks) = &mut node.value {
+        for (index, hook) in hooks.iter_mut().enumerate() {
+            service(hook, &path.index(index), notes)?;
+        }
+    }
     Ok(())
 }
 

@@ -13,10 +13,9 @@ use spec::security::{CapabilityName, SecurityOption, Sysctl};
 use spec::signal;
 use spec::user::User;
 
-use super::health;
 use super::tables::Tables;
+use super::{health, options, shares};
 use crate::error::Result;
-use crate::host::Owner;
 use crate::tree::{Key, Value};
 use crate::view::{Fields, View};
 
@@ -72,6 +71,7 @@ pub(super) fn container(fields: &Fields<'_>, tables: &mut Tables<'_>) -> Result<
         log_driver: log.driver.stored_name(),
         log_options: log.options,
         pull: fields.or_default("pull_policy", pull)?,
+        options: options::read(fields)?,
         // The caller sets these.
         image: String::new(),
         memory_swap_bytes: 0,
@@ -179,14 +179,9 @@ fn devices(view: &View<'_>) -> Result<Vec<String>> {
 
 fn namespace(view: &View<'_>, words: &[&'static str]) -> Result<String> {
     let text = view.text()?;
-    if Owner::parse(text).is_some() {
-        if view.on_host() {
-            // It is in the options for one host.
-            return Ok(String::new());
-        }
-        return Err(view.fault(
-            "tasks of a cluster can't share a namespace, because they may run on different nodes",
-        ));
+    if shares::names_owner(text) {
+        // The task has it among its shares.
+        return Ok(String::new());
     }
     let choices: Vec<(&str, &str)> = words.iter().map(|word| (*word, *word)).collect();
     view.choice(&choices).map(str::to_owned)

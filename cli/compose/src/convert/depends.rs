@@ -14,6 +14,7 @@ use crate::location::{Notes, Path, TextRange};
 use crate::view::{Fields, ValueLocation, View};
 
 /// A dependency as it is written.
+#[derive(Clone)]
 pub(super) struct ServiceDependency {
     /// Short name of the other service.
     pub(super) name: String,
@@ -25,6 +26,28 @@ pub(super) struct ServiceDependency {
 }
 
 impl ServiceDependency {
+    /// Returns the dependency on a job that has to complete first.
+    pub(super) fn on_completion(name: &str, location: ValueLocation) -> Self {
+        ServiceDependency {
+            name: name.to_owned(),
+            at: location.at,
+            path: location.path,
+            condition: DependencyCondition::CompletedSuccessfully,
+            required: true,
+            restart: false,
+        }
+    }
+
+    /// Adds dependencies. Of two on the same service, the one with a further condition stays.
+    pub(super) fn add_all(all: &mut Vec<ServiceDependency>, more: &[ServiceDependency]) {
+        for new in more {
+            match all.iter_mut().find(|known| known.name == new.name) {
+                Some(known) => known.condition = known.condition.max(new.condition),
+                None => all.push(new.clone()),
+            }
+        }
+    }
+
     /// Adds that the service `name` must start first, unless there is a dependency on it already.
     /// With `restart`, this service is restarted with that one in either case.
     pub(super) fn imply(

@@ -106,7 +106,9 @@ pub(super) fn connect(services: &mut [Service], notes: &Notes) -> Result<()> {
 
 /// The networks on which a service has a name: none where it has its node's, or no network.
 fn networks(service: &Service) -> BTreeSet<String> {
-    let attachments = service.spec.task.networks.iter();
+    let task = &service.spec.task;
+    let of_node = task.node_networks.iter().map(|on| &on.attachment);
+    let attachments = task.networks.iter().chain(of_node);
     let names = attachments.map(|on| on.network.clone());
     names
         .filter(|name| !matches!(name.as_str(), "host" | "none" | "bridge"))
@@ -114,7 +116,9 @@ fn networks(service: &Service) -> BTreeSet<String> {
 }
 
 fn add(service: &mut Service, alias: &str, on: &BTreeSet<String>) {
-    for attachment in &mut service.spec.task.networks {
+    let task = &mut service.spec.task;
+    let of_node = task.node_networks.iter_mut().map(|on| &mut on.attachment);
+    for attachment in task.networks.iter_mut().chain(of_node) {
         let is_known = attachment.aliases.iter().any(|known| known == alias);
         if on.contains(&attachment.network) && !is_known {
             attachment.aliases.push(alias.to_owned());

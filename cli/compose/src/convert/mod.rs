@@ -12,17 +12,20 @@ mod health;
 mod hooks;
 mod host;
 mod https;
-mod jobs;
 mod image_mounts;
+mod jobs;
 mod links;
 mod mounts;
 pub(crate) mod names;
 mod networks;
+mod options;
 mod ports;
+mod pre_start;
 mod protection;
 mod resources;
 mod restart;
 mod service;
+mod shares;
 mod tables;
 mod unsupported;
 
@@ -80,8 +83,11 @@ pub(crate) fn project(name: &str, root: &Node, notes: &Notes) -> Result<Project>
     };
 
     // Tools would take objects with this label for those of a cluster.
-    let services = project.services.iter_mut();
-    let labels = services.map(|service| &mut service.spec.task.container.labels);
+    let labels = project.services.iter_mut().flat_map(|service| {
+        let hooks = service.host.pre_start.iter_mut().map(|hook| &mut hook.spec);
+        let specs = hooks.chain([&mut service.spec]);
+        specs.map(|spec| &mut spec.task.container.labels)
+    });
     let labels = labels
         .chain(
             project
@@ -145,14 +151,15 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
     let mut made = Vec::new();
     let mut published = BTreeMap::new();
     let first_job = entries.len();
-    for (index, (key, view)) in entries.into_iter().chain(job_entries).enumerate() {
-        let service = if index < first_job {
-            service::service(key, &view, &mut tables)?
+    let entries: Vec<_> = entries.into_iter().chain(job_entries).collect();
+    for (index, (key, view)) in entries.iter().enumerate() {
+        let mut service = if index < first_job {
+            service::service(key, view, &mut tables)?
         } else {
-            jobs::job(key, &view, &mut tables)?
+            jobs::job(key, view, &mut tables)?
         };
         let short = &key.text;
-        claim_ports(short, &service.spec.endpoint, &view, &mut published)?;
+        claim_ports(short, &service.spec.endpoint, view, &mut published)?;
 
         let sites = Site::served(&service.spec);
         if let Some(why) = Site::obstacle(&sites) {
@@ -166,12 +173,21 @@ fn read<'a>(stack: &'a str, root: &Node, notes: &Notes) -> Result<(Vec<Service>,
             view.warn(warning);
         }
 
+        let jobs = pre_start::convert(&mut service, view, &mut tables)?;
+        let is_taken = |name: &&String| entries.iter().any(|(key, _)| key.text == **name);
+        if let Some(name) = jobs.iter().map(|job| &job.short).find(is_taken) {
+            let why = format!("its `pre_start` hook runs as the job `{name}`: rename that service");
+            return Err(view.fault(why));
+        }
+
         made.push(service);
+        made.extend(jobs);
     }
 
     links::connect(&mut made, notes)?;
     image_mounts::connect(stack, &mut made);
     if !notes.on_host {
+        shares::declare_mounts(&mut made, &tables);
         protection::require_leases(made.iter_mut().map(|service| &mut service.spec).collect());
     }
     tables.volumes.warn_of_unused_policies(

@@ -1,7 +1,7 @@
 //! Volumes, volume mounts and bind mounts.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use model::volume::{BackupPolicy, ReplicationPolicy};
 use model::{MountKind, MountSpec, StackSpec, VolumePolicy};
@@ -217,23 +217,6 @@ impl Volumes {
         Ok(())
     }
 
-    /// The subpaths in the `volumes` of a service, by their targets.
-    pub(super) fn subpaths(&self, view: &View<'_>) -> Result<BTreeMap<PathBuf, PathBuf>> {
-        let mut found = BTreeMap::new();
-        for item in view.items()? {
-            let read = |volume: &View<'_>| volume.fields()?.or_default("subpath", View::string);
-            let subpath = item.fields()?.or_default("volume", read)?;
-            if !subpath.is_empty() {
-                let whole = self.mount(&item)?.config().map_err(|why| item.fault(why))?;
-                let part = whole
-                    .with_subpath(subpath.into())
-                    .map_err(|why| item.fault(why))?;
-                found.extend(part.subpath.map(|subpath| (part.target, subpath)));
-            }
-        }
-        Ok(found)
-    }
-
     fn mount(&self, view: &View<'_>) -> Result<MountSpec> {
         let fields = view.fields()?;
         let kinds = [
@@ -268,7 +251,7 @@ impl Volumes {
             tmpfs_options: Vec::new(),
             directory_volume: None,
             files: None,
-            image_subpath: fields.or_default("image", image_subpath)?,
+            part: fields.or_default("image", image_subpath)?,
         };
         fields.get("x-backup");
         fields.get("x-replicate");
@@ -416,11 +399,7 @@ fn options(view: &View<'_>, mount: &mut MountSpec) -> Result<(), Fault> {
     let fields = view.fields()?;
     mount.no_copy = fields.or_default("nocopy", View::boolean)?;
     mount.labels = fields.or_default("labels", View::pairs)?;
-    if let Some(subpath) = fields.get("subpath")
-        && !view.on_host()
-    {
-        return Err(subpath.fault("only a whole volume can be mounted in a cluster"));
-    }
+    mount.part = fields.maybe("subpath", View::string)?.or(mount.part.take());
     fields.finish()
 }
 

@@ -1,23 +1,24 @@
-//! Networks, and which of them a service is attached to.
+//! The networks of a file, and which of them a service is attached to.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
-use model::{NetworkAttachment, NetworkSpec, StackSpec};
-use spec::network::{NetworkEndpoint, address};
+use model::{NetworkAttachment, NetworkSpec, NodeAttachment, NodeNetwork, StackSpec};
+use spec::network::{MacAddress, address};
 use spec::network_driver::{Driver, InterfaceOptions};
 use spec::subnet::{Subnet, SubnetKeys};
 use spec::suggest::did_you_mean;
 
 use super::names::full;
 use super::tables::Tables;
+use super::{options, shares};
 use crate::error::Result;
-use crate::host::{self, Owner};
+use crate::host;
 use crate::resolve::DEFAULT_NETWORK;
 use crate::values;
-use crate::view::{Fields, ValueLocation, View};
+use crate::view::{Fields, View};
 
 pub(super) struct Networks(BTreeMap<String, Network>);
 
@@ -30,8 +31,8 @@ struct Network {
     /// Its subnets on one host.
     subnets: Vec<Subnet>,
     used: Cell<bool>,
-    /// Why no service can be attached to it.
-    refused: Option<(ValueLocation, String)>,
+    /// Set if a stack has it on the node of each task, and not across the cluster.
+    of_node: Option<NodeNetwork>,
 }
 
 impl Networks {
@@ -47,26 +48,10 @@ impl Networks {
         Ok(Networks(networks))
     }
 
-    /// What only one host follows in the `networks` of a service, by the name of the network.
-    pub(super) fn endpoints(&self, view: &View<'_>) -> Result<BTreeMap<String, NetworkEndpoint>> {
-        let mut found = BTreeMap::new();
-        for (key, view) in view.entries()? {
-            if let Some(network) = self.0.get(&key.text)
-                && !view.node.is_null()
-            {
-                found.insert(
-                    network.name.clone(),
-                    endpoint(&network.name, &view.fields()?)?,
-                );
-            }
-        }
-        Ok(found)
-    }
-
     /// The networks that a service uses, except the predefined ones.
     pub(super) fn of_host(self, also_unused: bool) -> Vec<host::Network> {
         let used = self.0.into_iter().filter(|(_, network)| {
-            (network.used.get() || (also_unused && network.refused.is_none()))
+            (network.used.get() || also_unused)
                 && !matches!(network.name.as_str(), "host" | "none" | "bridge")
         });
         let network = |(key, network): (String, Network)| {
@@ -100,7 +85,8 @@ impl Networks {
 
     /// The networks that the stack creates and that a service uses.
     pub(super) fn used(self) -> Vec<NetworkSpec> {
-        let used = self.0.into_values().filter(|network| network.used.get());
+        let all = self.0.into_values();
+        let used = all.filter(|network| network.used.get() && network.of_node.is_none());
         let specs = used.filter_map(|network| network.spec);
         let by_name: BTreeMap<String, NetworkSpec> =
             specs.map(|spec| (spec.name.clone(), spec)).collect();
@@ -108,31 +94,43 @@ impl Networks {
     }
 }
 
-/// Whether a service uses the host's network, or none.
-pub(super) fn is_of_node(attachments: &[NetworkAttachment]) -> bool {
-    attachments
-        .iter()
-        .any(|attachment| matches!(attachment.network.as_str(), "host" | "none"))
+/// The networks of a service.
+#[derive(Default)]
+pub(super) struct Attachments {
+    pub(super) networks: Vec<NetworkAttachment>,
+    pub(super) node_networks: Vec<NodeAttachment>,
+    /// Its fixed IPv4 addresses on `networks`, by the names of these.
+    pub(super) addresses: BTreeMap<String, String>,
 }
 
-/// The networks of a service, and its fixed addresses. Its short name is an alias on each network.
+impl Attachments {
+    /// Whether the service uses the host's network, or none.
+    pub(super) fn are_predefined(&self) -> bool {
+        self.networks
+            .iter()
+            .any(|attachment| matches!(attachment.network.as_str(), "host" | "none"))
+    }
+}
+
+/// Reads the networks of a service whose name in the files is `short`.
 pub(super) fn attachments(
     fields: &Fields<'_>,
     short: &str,
     tables: &Tables<'_>,
-) -> Result<(Vec<NetworkAttachment>, BTreeMap<String, String>)> {
-    let mut addresses = BTreeMap::new();
+) -> Result<Attachments> {
+    let mut all = Attachments::default();
     let networks = fields.get("networks");
     if let Some(view) = fields.get("network_mode") {
         if networks.is_some() {
             return Err(view.fault("a service can't have both `networks` and `network_mode`"));
         }
-        return Ok((of_mode(&view)?, addresses));
+        all.networks.extend(of_mode(&view)?);
+        return Ok(all);
     }
     let Some(networks) = networks else {
-        return Ok((Vec::new(), addresses));
+        return Ok(all);
     };
-    let mut attachments = Vec::new();
+
     for (key, view) in networks.entries()? {
         let known = &tables.networks.0;
         let Some(network) = known.get(&key.text) else {
@@ -143,98 +141,86 @@ pub(super) fn attachments(
             );
             return Err(crate::error::Fault::new(key.at, &view.path, why));
         };
-        if let Some((location, why)) = &network.refused {
-            return Err(location.fault(why));
-        }
         network.used.set(true);
-        let mut aliases = vec![short.to_owned()];
-        if !view.node.is_null() {
-            let (own, address) = own_names(&view)?;
-            for alias in own {
-                if !aliases.contains(&alias) {
-                    aliases.push(alias);
-                }
-            }
-            addresses.extend(address.map(|address| (network.name.clone(), address)));
+
+        let (attachment, ipv4_address) = attachment(&view, &network.name, short)?;
+        if network.of_node.is_some() {
+            all.node_networks.push(NodeAttachment {
+                attachment,
+                ipv4_address,
+                network: network.of_node.clone(),
+            });
+        } else {
+            all.addresses
+                .extend(ipv4_address.map(|address| (network.name.clone(), address)));
+            all.networks.push(attachment);
         }
-        attachments.push(NetworkAttachment {
-            network: network.name.clone(),
-            aliases,
-        });
     }
-    attachments.sort_by(|a, b| a.network.cmp(&b.network));
-    attachments.dedup_by(|a, b| a.network == b.network);
-    Ok((attachments, addresses))
+
+    all.networks.sort_by(|a, b| a.network.cmp(&b.network));
+    all.networks.dedup_by(|a, b| a.network == b.network);
+    all.node_networks
+        .sort_by(|a, b| a.attachment.network.cmp(&b.attachment.network));
+    Ok(all)
 }
 
-fn of_mode(view: &View<'_>) -> Result<Vec<NetworkAttachment>> {
-    let text = view.text()?;
-    if Owner::parse(text).is_some() {
-        if view.on_host() {
-            // It is in the options for one host.
-            return Ok(Vec::new());
-        }
-        return Err(view.fault(
-            "tasks of a cluster can't share a network namespace, because they may run on different nodes; connect both services to the same network",
-        ));
-    }
-    let network = if view.on_host() {
+/// Returns the network that `network_mode` names; `None` for that of another container.
+fn of_mode(view: &View<'_>) -> Result<Option<NetworkAttachment>> {
+    let network = match view.text()? {
+        text if shares::names_owner(text) => return Ok(None),
+        "host" => "host",
+        "none" => "none",
         // `bridge`, or any other network of the host.
-        text
-    } else {
-        view.choice(&[("host", "host"), ("none", "none")])?
+        text if view.on_host() => text,
+        _ => view.choice(&[("host", "host"), ("none", "none")])?,
     };
-    Ok(vec![NetworkAttachment {
-        network: network.to_owned(),
-        aliases: Vec::new(),
-    }])
+    Ok(Some(NetworkAttachment::new(network)))
 }
 
-/// The aliases of a service on a network, and its fixed address.
-fn own_names(view: &View<'_>) -> Result<(Vec<String>, Option<String>)> {
-    let fields = view.fields()?;
-    let aliases = fields.or_default("aliases", View::strings)?;
-    let address = fields
-        .maybe("ipv4_address", ipv4)?
-        .map(|address| address.to_string());
-    const ADDRESS: &str = "only an IPv4 address can be set, with `ipv4_address`; services reach each other by name over IPv6 too";
-    if view.on_host() {
-        // This marks its keys as known.
-        endpoint("", &fields)?;
-    } else {
-        fields.refuse(&[("ipv6_address", ADDRESS), ("link_local_ips", ADDRESS)])?;
-        fields.unsupported(&[
-            ("mac_address", "MAC addresses are assigned by the cluster"),
-            ("driver_opts", "driver options are not supported"),
-            ("interface_name", "interface names can't be set"),
-        ]);
+/// Reads the settings of a service on a network. Also returns its fixed IPv4 address.
+fn attachment(
+    view: &View<'_>,
+    network: &str,
+    short: &str,
+) -> Result<(NetworkAttachment, Option<String>)> {
+    let mut attachment = NetworkAttachment::new(network);
+    if view.node.is_null() {
+        attachment.aliases.push(short.to_owned());
+        return Ok((attachment, None));
     }
-    fields.unsupported(&[
-        ("priority", "the order of networks can't be set"),
-        ("gw_priority", "the order of networks can't be set"),
-    ]);
-    fields.finish()?;
-    Ok((aliases, address))
-}
 
-fn endpoint(network: &str, fields: &Fields<'_>) -> Result<NetworkEndpoint> {
-    let mut options = fields.or_default("driver_opts", View::pairs)?;
-    let name = fields.maybe("interface_name", View::string)?;
-    options.extend(name.map(|name| (InterfaceOptions::NAME.to_owned(), name)));
-    InterfaceOptions::new(&options).map_err(|why| fields.view.fault(why))?;
-    let addresses = |view: &View<'_>| {
-        view.items()?
-            .iter()
-            .map(|item| item.read(address))
-            .collect()
-    };
-    Ok(NetworkEndpoint {
-        mac: fields.maybe("mac_address", View::parse)?,
-        ip6: fields.maybe("ipv6_address", |view| view.read(address))?,
-        link_local_ips: fields.or_default("link_local_ips", addresses)?,
-        options,
-        ..NetworkEndpoint::new(network)
-    })
+    let fields = view.fields()?;
+    attachment.hides_service_name =
+        fields.maybe("use_service_name_alias", View::boolean)? == Some(false);
+    let service_name = (!attachment.hides_service_name).then(|| short.to_owned());
+    let aliases = fields.or_default("aliases", View::strings)?;
+    for alias in service_name.into_iter().chain(aliases) {
+        if !attachment.aliases.contains(&alias) {
+            attachment.aliases.push(alias);
+        }
+    }
+
+    let ipv4_address = fields.maybe("ipv4_address", ipv4)?;
+    let ipv6_address = fields.maybe("ipv6_address", |view| view.read(address::<Ipv6Addr>))?;
+    attachment.ipv6_address = ipv6_address.map(|address| address.to_string());
+    for item in fields.or_default("link_local_ips", View::items)? {
+        let address = item.read(address::<IpAddr>)?;
+        attachment.link_local_ips.push(address.to_string());
+    }
+    attachment.mac_address = fields.maybe("mac_address", options::checked::<MacAddress>)?;
+    attachment.gateway_priority = fields.or_default("gw_priority", View::number)?;
+
+    attachment.options = fields.or_default("driver_opts", View::pairs)?;
+    if let Some(name) = fields.maybe("interface_name", View::string)? {
+        let key = InterfaceOptions::NAME.to_owned();
+        attachment.options.insert(key, name);
+    }
+    InterfaceOptions::new(&attachment.options).map_err(|why| view.fault(why))?;
+
+    let why = "networks are joined in the order of `gw_priority`, and then of their names";
+    fields.unsupported(&[("priority", why)]);
+    fields.finish()?;
+    Ok((attachment, ipv4_address.map(|address| address.to_string())))
 }
 
 fn ipv4(view: &View<'_>) -> Result<Ipv4Addr> {
@@ -261,7 +247,9 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
     let mut labels = fields.or_default("labels", View::pairs)?;
     labels.extend(StackSpec::labels(stack));
     let encrypted = options.remove("encrypted");
-    let subnets = fields.or_default("ipam", ipam)?;
+    let driver_name = driver.as_ref().map(View::text).transpose()?;
+    let is_of_one_host = view.on_host() || matches!(driver_name, Some("macvlan" | "ipvlan"));
+    let (keys, subnets) = fields.or_default("ipam", |view| ipam(view, is_of_one_host))?;
     let spec = NetworkSpec {
         name: name.clone().unwrap_or(plain.name),
         labels,
@@ -302,12 +290,9 @@ fn network(short: &str, view: &View<'_>, stack: &str) -> Result<Network> {
             "overlay" | "bridge" => {}
             text @ ("host" | "none") => return Ok(existing(text.to_owned())),
             "macvlan" | "ipvlan" if view.on_host() => of_host = driver.parse()?,
-text @ ("macvlan" | "ipvlan") => {
-                let why = format!(
-                    "network driver `{text}` is not supported: services get no addresses in the nodes' own network; publish their `ports`, or use `network_mode: host`"
-                );
+            text @ ("macvlan" | "ipvlan") => {
                 return Ok(Network {
-                    refused: Some((driver.location(), why)),
+                    of_node: Some(of_node(text, &spec, keys)),
                     ..own(spec)
                 });
             }
@@ -334,7 +319,7 @@ fn existing(name: String) -> Network {
         driver: Driver::Bridge,
         subnets: Vec::new(),
         used: Cell::default(),
-        refused: None,
+        of_node: None,
     }
 }
 
@@ -346,8 +331,23 @@ fn own(spec: NetworkSpec) -> Network {
     }
 }
 
-/// The subnets, and on one host their settings.
-fn ipam(view: &View<'_>) -> Result<Vec<Subnet>> {
+fn of_node(driver: &str, spec: &NetworkSpec, keys: SubnetKeys) -> NodeNetwork {
+    NodeNetwork {
+        driver: driver.to_owned(),
+        options: spec.options.clone(),
+        subnets: keys.subnets,
+        gateways: keys.gateways,
+        ip_ranges: keys.ip_ranges,
+        aux_addresses: keys.aux_addresses.into_iter().collect(),
+        ipv6: spec.ipv6,
+        internal: spec.internal,
+        labels: spec.labels.clone(),
+    }
+}
+
+/// Reads the subnets, as they are written and parsed. The managers divide a network of the cluster
+/// among the nodes, so only a network of one host can have further settings.
+fn ipam(view: &View<'_>, is_of_one_host: bool) -> Result<(SubnetKeys, Vec<Subnet>)> {
     let fields = view.fields()?;
     if let Some(driver) = fields.get("driver")
         && driver.text()? != "default"
@@ -363,7 +363,7 @@ fn ipam(view: &View<'_>) -> Result<Vec<Subnet>> {
         }
         const GIVEN: &str =
             "only `subnet` is supported; addresses within it are assigned automatically";
-        if view.on_host() {
+        if is_of_one_host {
             keys.gateways.extend(fields.maybe("gateway", View::string)?);
             keys.ip_ranges
                 .extend(fields.maybe("ip_range", View::string)?);
@@ -375,7 +375,9 @@ fn ipam(view: &View<'_>) -> Result<Vec<Subnet>> {
         fields.finish()?;
     }
     fields.finish()?;
-    keys.check().map_err(|why| view.fault(why))
+
+    let subnets = keys.check().map_err(|why| view.fault(why))?;
+    Ok((keys, subnets))
 }
 
 fn cidr(view: &View<'_>) -> Result<IpNet> {

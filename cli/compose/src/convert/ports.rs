@@ -10,13 +10,6 @@ use crate::view::{Fields, View};
 
 /// The ports of a service. `of_node`: it has the node's own network.
 pub(super) fn ports(fields: &Fields<'_>, of_node: bool) -> Result<Vec<PortSpec>> {
-    if let Some(view) = fields.get("expose") {
-        for item in view.items()? {
-            let text = item.text()?;
-            let port = text.split('/').next().unwrap_or_default();
-            item.read(|_| range(port))?;
-        }
-    }
     let Some(view) = fields.get("ports") else {
         return Ok(Vec::new());
     };
@@ -160,12 +153,18 @@ fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
         host_ip,
         address,
     } = Entry::read(view)?;
+
+    // Only one node has such an address.
+    let usual_mode = match host_ip {
+        Some(address) if !address.is_loopback() && !address.is_unspecified() => PublishMode::Host,
+        _ => PublishMode::Ingress,
+    };
     let spec = |target: u16, published: u16| PortSpec {
         name: name.clone(),
         protocol: PortProtocol::from(protocol) as i32,
         target: u32::from(target),
         published: u32::from(published),
-        mode: mode.unwrap_or(PublishMode::Ingress) as i32,
+        mode: mode.unwrap_or(usual_mode) as i32,
         host_ip: host_ip
             .map(|address| address.to_string())
             .unwrap_or_default(),

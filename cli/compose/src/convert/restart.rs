@@ -3,6 +3,7 @@
 use model::{RestartCondition, RestartPolicy};
 
 use crate::error::Result;
+use crate::request::Dialect;
 use crate::view::{Fields, View};
 
 /// The restart policy, and whether the file has a condition.
@@ -11,7 +12,7 @@ pub(super) fn policy(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<(Restar
     let Some(view) = deploy.get("restart_policy") else {
         return match short {
             Some(view) => Ok((of_word(&view)?, true)),
-            None => Ok((RestartPolicy::default(), false)),
+            None => Ok((without_key(fields), false)),
         };
     };
     if let Some(short) = short {
@@ -44,6 +45,16 @@ pub(super) fn policy(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<(Restar
     };
     fields.finish()?;
     Ok((policy, condition.is_some()))
+}
+
+/// Docker Compose would not restart the service at all, but on a server it comes back after a
+/// crash.
+fn without_key(fields: &Fields<'_>) -> RestartPolicy {
+    let mut policy = RestartPolicy::default();
+    if fields.view.notes.dialect == Dialect::Compose {
+        policy.set_condition(RestartCondition::OnFailure);
+    }
+    policy
 }
 
 /// `restart`: no, always, on-failure, on-failure:3, unless-stopped.

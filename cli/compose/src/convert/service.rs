@@ -1,16 +1,18 @@
 //! One service.
 
-use model::{Placement, Platform, PublishMode, ServiceSpec, StackSpec, TaskSpec};
+use model::{ComposeNaming, Placement, Platform, PublishMode, ServiceSpec, StackSpec, TaskSpec};
 
 use super::depends::{self, ServiceDependency};
 use super::links::{self, ServiceNames};
 use super::names::full;
 use super::tables::Tables;
 use super::{
-    container, deploy, extensions, host, networks, ports, resources, restart, unsupported,
+    container, deploy, extensions, hooks, host, networks, ports, resources, restart, shares,
+    unsupported,
 };
 use crate::error::{Fault, Result};
 use crate::host::{HostOptions, built_image};
+use crate::request::Dialect;
 use crate::tree::{Key, Map, Node};
 use crate::view::{Fields, View};
 
@@ -18,7 +20,6 @@ use crate::view::{Fields, View};
 pub(super) struct Service {
     pub(super) short: String,
     pub(super) spec: ServiceSpec,
-    /// Empty for a cluster.
     pub(super) host: HostOptions,
     pub(super) dependencies: Vec<ServiceDependency>,
     pub(super) names: ServiceNames,
@@ -57,11 +58,11 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let (restart, has_restart_condition) = restart::policy(&fields, &deploy)?;
     let resources = resources::resources(&fields, &deploy)?;
     let placement = placement(&fields, &deploy)?;
-    let (networks, addresses) = networks::attachments(&fields, &key.text, tables)?;
+    let attachments = networks::attachments(&fields, &key.text, tables)?;
     let mut ports = if view.on_host() {
         ports::by_http(&fields)?
     } else {
-        ports::ports(&fields, networks::is_of_node(&networks))?
+        ports::ports(&fields, attachments.are_predefined())?
     };
     let mut labels = super::https::labels(&fields, &deploy, &mut ports, tables)?;
     if let Some(mode) = fields.get("network_mode")
@@ -72,7 +73,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
             mode.fault("the HTTP ingress only reaches services with a network of their own")
         );
     }
-    let endpoint = deploy::endpoint(&deploy, ports, addresses, &fields)?;
+    let endpoint = deploy::endpoint(&deploy, ports, attachments.addresses, &fields)?;
     let mut container = container::container(&fields, tables)?;
     fields.maybe("x-snapshot", |view| {
         super::protection::snapshot(view, &mut container)
@@ -89,16 +90,19 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         view.warn("HTTP rules are read from `deploy.labels` and have no effect here");
     }
     let mut dependencies = depends::read(&fields)?;
+    let shares = shares::read(&fields, stack, &mut dependencies)?;
     fields.get("profiles");
+    fields.get("pre_start");
     let names = links::names(&fields)?;
     let mut host = HostOptions::default();
     if view.on_host() {
-        host = host::options(&fields, tables, &mut dependencies)?;
+        host = host::options(&fields, tables)?;
     } else if let (None, Some(view)) = (&image, &build) {
         host.build = Some(super::build::read(view, tables)?);
     } else {
         host.is_built_elsewhere = build.is_some();
     }
+    host.is_detached = fields.maybe("attach", View::boolean)? == Some(false);
     names.imply_dependencies(&mut dependencies, view.on_host());
     unsupported::service(&fields)?;
 
@@ -114,9 +118,15 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
             resources: resources.spec,
             restart,
             placement,
-            networks,
+            networks: attachments.networks,
+            node_networks: attachments.node_networks,
+            shares,
+            post_start: fields.or_default("post_start", hooks::list)?,
+            pre_stop: fields.or_default("pre_stop", hooks::list)?,
+            naming: naming(&fields)?,
             force: 0,
             one_off: None,
+            pre_start: None,
         },
         mode: Some(mode),
         update,
@@ -185,6 +195,17 @@ fn image(
         build.warn("is ignored: the image must be in a registry that the nodes can reach");
     }
     Ok(text.to_owned())
+}
+
+/// The files that a stack comes from are added when all of its services are converted.
+fn naming(fields: &Fields<'_>) -> Result<Option<ComposeNaming>> {
+    let notes = fields.view.notes;
+    let naming = ComposeNaming {
+        container_name: fields.maybe("container_name", View::string)?,
+        underscores: notes.underscores,
+        ..ComposeNaming::default()
+    };
+    Ok((notes.dialect == Dialect::Compose).then_some(naming))
 }
 
 fn placement(fields: &Fields<'_>, deploy: &Fields<'_>) -> Result<Placement> {

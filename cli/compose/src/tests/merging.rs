@@ -33,7 +33,7 @@ fn a_file_that_two_others_include_has_its_hooks_once() {
             "services: {db: {image: db, post_start: [{command: seed}]}}",
         ),
     ]);
-    assert_eq!(project.services[0].host.post_start.len(), 1);
+    assert_eq!(project.services[0].spec.task.post_start.len(), 1);
 }
 
 #[test]

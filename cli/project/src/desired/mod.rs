@@ -1,19 +1,19 @@
 //! From the services of a project to the containers that they should have. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::Path;
 
-use compose::{HostOptions, Owner, Project, Service};
+use compose::{Project, Service};
 use engine::{Container, RunSpec};
 use model::{
-    Dependency, FileKind, Listening, MountedFile, NetworkAttachment, PortProtocol, PortSpec,
-    ServiceMode, ServiceSpec, TaskSpec, UpdateOrder,
+    Dependency, FileKind, Listening, MountedFile, PortProtocol, PortSpec, ServiceMode, ServiceSpec,
+    Share, UpdateOrder,
 };
 use serde_json::{Map, Value};
+use service_container::{ComposeLabels, Role};
 use sha2::{Digest, Sha256};
-use spec::mode::{PullPolicy, Sharing};
-use spec::mount::{MountSource, VolumesFrom};
-use spec::network::{ContainerLink, DEFAULT_NETWORK, NetworkAttach};
+use spec::mount::MountSource;
+use spec::network::{ContainerLink, DEFAULT_NETWORK, NetworkAttach, NetworkEndpoint};
 use spec::volume::VolumeSpec;
 
 use crate::error::{Error, Result};
@@ -102,16 +102,15 @@ pub fn replicas(service: &Service) -> u64 {
 }
 
 pub(crate) fn container_name(project: &Project, service: &Service, number: u64) -> String {
-    let given = service.host.container_name.clone();
-    let separator = if project.underscores { "_" } else { "-" };
-    given.unwrap_or_else(|| [&*project.name, &service.name, &number.to_string()].join(separator))
+    let naming = service.spec.task.naming.clone().unwrap_or_default();
+    naming.container(&project.name, &service.name, number)
 }
 
 /// Refuses several containers for a service that can have only one.
 pub(crate) fn check_replicas(service: &Service, replicas: u64) -> Result<()> {
     let obstacle = match replicas {
         0 | 1 => return Ok(()),
-        _ if service.host.container_name.is_some() => "a `container_name`",
+        _ if service.spec.task.container_name().is_some() => "a `container_name`",
         _ if has_fixed_address(service) => "a fixed address",
         _ => return Ok(()),
     };
@@ -122,13 +121,7 @@ pub(crate) fn check_replicas(service: &Service, replicas: u64) -> Result<()> {
 
 /// Whether only one container of the service at a time can be on its networks.
 fn has_fixed_address(service: &Service) -> bool {
-    let host = &service.host;
-    host.mac_address.is_some()
-        || host
-            .endpoints
-            .values()
-            .any(|endpoint| endpoint.mac.is_some() || endpoint.ip6.is_some())
-        || !service.spec.endpoint.addresses.is_empty()
+    service.spec.task.has_fixed_address() || !service.spec.endpoint.addresses.is_empty()
 }
 
 /// A secret or config of a service.
@@ -186,8 +179,8 @@ pub(crate) struct Template<'a> {
     pub(crate) directory: &'a Path,
     /// See [`Runner::salt`](crate::runner::Runner::salt).
     pub(crate) salt: String,
-    /// The ID of each container whose namespaces or volumes it uses.
-    pub(crate) owners: BTreeMap<Owner, String>,
+    /// The ID of the container for each namespace or set of volumes that it shares.
+    pub(crate) owners: HashMap<Share, String>,
     pub(crate) image_id: String,
     /// Whether the name in the files means another image by now.
     pub(crate) has_tag_moved: bool,
@@ -214,31 +207,20 @@ impl Template<'_> {
                 .labels
                 .insert(labels::IMAGE_NAME.to_owned(), name);
         }
-        let list = |files: &[PathBuf]| {
-            files
-                .iter()
-                .map(|file| file.display().to_string())
-                .collect::<Vec<_>>()
-                .join(",")
+
+        let of_compose = ComposeLabels {
+            application: &project.name,
+            service: &service.name,
+            role: Role::Replica(number),
+            origin: &project.origin(),
+            dependencies: &service.spec.depends_on,
+            image_id: &self.image_id,
+            hash: &hash,
         };
-        if !project.env_files.is_empty() {
-            let all = &mut spec.container.labels;
-            all.insert(labels::ENV_FILES.to_owned(), list(&project.env_files));
-        }
-        let own = [
-            (labels::PROJECT, project.name.clone()),
-            (labels::DIRECTORY, project.directory.display().to_string()),
-            (labels::FILES, list(&project.files)),
-            (labels::SERVICE, service.name.clone()),
-            (labels::NUMBER, number.to_string()),
-            (labels::ONE_OFF, "False".to_owned()),
-            (labels::IMAGE, self.image_id.clone()),
-            (labels::HASH, hash),
-        ];
-        let of_dependencies = labels::of_dependencies(&dependencies(project, service));
-        for (label, value) in own.into_iter().chain(of_dependencies) {
-            spec.container.labels.insert(label.to_owned(), value);
-        }
+        let all = &mut spec.container.labels;
+        all.extend(of_compose.to_map());
+        all.extend(labels::of_optional(&dependencies(project, service)));
+
         spec.name = Some(name);
         // Another deployment may move the tag before the container is created.
         spec.image_id = Some(self.image_id.clone());
@@ -254,70 +236,43 @@ impl Template<'_> {
 
     /// Everything whose change needs a new container, except the content of the image.
     fn configuration(&self, name: &str) -> Result<RunSpec> {
-        let TaskSpec {
-            container: requested,
-            resources: limits,
-            networks,
-            // The options of the host have it in the engine's form.
-            restart: _,
-            // Only for a cluster.
-            placement: _,
-            force: _,
-            one_off: _,
-        } = &self.service.spec.task;
-        let HostOptions {
-            restart,
-            ports,
-            expose,
-            network_of,
-            pid_of,
-            ipc_of,
-            volumes_from,
-            subpaths,
-            resources,
-            uts,
-            cgroupns,
-            userns,
-            runtime,
-            mac_address,
-            device_cgroup_rules,
-            annotations,
-            platform,
-            // Read by `container_name` and `network`.
-            container_name: _,
-            endpoints: _,
-            external_links: _,
-            links: _,
-            // These say what commands do with the container.
-            image_id: _,
-            is_built_elsewhere: _,
-            sent_files: _,
-            is_detached: _,
-            build: _,
-            pre_start: _,
-            post_start: _,
-            pre_stop: _,
-            watch: _,
-        } = &self.service.host;
-        let id_of = |owner: &Owner| self.owners.get(owner).cloned().unwrap_or_default();
-        let mut container = requested
-            .config(limits)
+        let service = self.service;
+        let mut spec = self.container(service)?;
+
+        let labels = &mut spec.container.labels;
+        labels.extend(hooks::labels(&service.spec.task));
+        if service.spec.endpoint.mode() == model::EndpointMode::Dnsrr {
+            labels.insert(engine::DNSRR_LABEL.to_owned(), "true".to_owned());
+        }
+        for network in &mut spec.networks {
+            if let NetworkAttach::Network(endpoint) = network {
+                self.complete_endpoint(endpoint, name)?;
+            }
+        }
+
+        let hooks = service.host.pre_start.iter();
+        Ok(RunSpec {
+            pre_start: hooks
+                .map(|hook| self.container(hook))
+                .collect::<Result<_>>()?,
+            restart: service.host.restart,
+            ports: service.host.ports.clone(),
+            http: site::of(self.project, service, self.directory, &self.salt),
+            port_group: Some(format!("{}/{}", self.project.name, service.name)),
+            drain_timeout: service.spec.endpoint.drain_timeout(),
+            ..spec
+        })
+    }
+
+    /// Returns the container of the service or of one of its hooks, with its secrets and configs.
+    fn container(&self, service: &Service) -> Result<RunSpec> {
+        let id_of = |share: &Share| self.owners.get(share).cloned().unwrap_or_default();
+        let mut spec = service_container::run_spec(&service.spec.task, id_of)
             .map_err(|why| Error::Invalid(why.to_string()))?;
-        container.resources = requested.resources(limits, resources.clone());
-        container.labels.extend(hooks::labels(&self.service.host));
-        if self.service.spec.endpoint.mode() == model::EndpointMode::Dnsrr {
-            container
-                .labels
-                .insert(engine::DNSRR_LABEL.to_owned(), "true".to_owned());
-        }
-        for mount in container
-            .mounts
-            .iter_mut()
-            .filter(|mount| mount.image().is_none())
-        {
-            mount.subpath = subpaths.get(&mount.target).cloned();
-        }
-        for file in files(self.project, self.service, &self.salt)? {
+        spec.platform.clone_from(&service.host.platform);
+
+        let container = &mut spec.container;
+        for file in files(self.project, service, &self.salt)? {
             let source = match file.original {
                 Some(original) => {
                     // The name follows the content, so `up` replaces the container after a change.
@@ -333,62 +288,13 @@ impl Template<'_> {
             let mount = MountedFile::mount(source, file.mounted.target);
             container.mounts.push(mount);
         }
-        if let Some(owner) = pid_of {
-            container.pid.0 = Sharing::Container(id_of(owner));
-        }
-        if let Some(owner) = ipc_of {
-            container.ipc.0 = Sharing::Container(id_of(owner));
-        }
-        let networks = match network_of {
-            Some(owner) => vec![NetworkAttach::Container(id_of(owner))],
-            None => networks
-                .iter()
-                .map(|attachment| self.network(attachment, name))
-                .collect::<Result<_>>()?,
-        };
-        let volumes_from = volumes_from.iter().map(|(owner, read_only)| VolumesFrom {
-            container: id_of(owner),
-            read_only: *read_only,
-        });
-        Ok(RunSpec {
-            container,
-            // The caller has pulled or built it.
-            pull: PullPolicy::Never,
-            platform: platform.clone(),
-            restart: *restart,
-            networks,
-            volumes_from: volumes_from.collect(),
-            ports: ports.clone(),
-            http: site::of(self.project, self.service, self.directory, &self.salt),
-            port_group: Some(format!("{}/{}", self.project.name, self.service.name)),
-            drain_timeout: self.service.spec.endpoint.drain_timeout(),
-            expose: match network_of {
-                Some(_) => Vec::new(),
-                None => expose.clone(),
-            },
-            uts: uts.clone(),
-            cgroupns: cgroupns.clone(),
-            userns: *userns,
-            runtime: runtime.clone(),
-            mac_address: *mac_address,
-            device_cgroup_rules: device_cgroup_rules.clone(),
-            annotations: annotations.clone(),
-            ..RunSpec::default()
-        })
+        Ok(spec)
     }
 
-    fn network(&self, attachment: &NetworkAttachment, name: &str) -> Result<NetworkAttach> {
-        let mut attach = attachment.network.parse().map_err(engine::Error::Parse)?;
-        let NetworkAttach::Network(endpoint) = &mut attach else {
-            return Ok(attach);
-        };
-        let host = &self.service.host;
-        if let Some(settings) = host.endpoints.get(&attachment.network) {
-            endpoint.clone_from(settings);
-        }
-        endpoint.links.clone_from(&host.external_links);
+    /// Gives the container with this name its links, or else its name and its address.
+    fn complete_endpoint(&self, endpoint: &mut NetworkEndpoint, name: &str) -> Result<()> {
         if endpoint.network == DEFAULT_NETWORK {
-            for (service, alias) in &host.links {
+            for (service, alias) in &self.service.host.links {
                 let linked = select(self.project, std::slice::from_ref(service), false)?;
                 endpoint
                     .links
@@ -397,21 +303,16 @@ impl Template<'_> {
                         alias: alias.clone(),
                     }));
             }
-        } else {
-            endpoint.aliases = attachment.aliases.clone();
-            // A successor has a temporary name until its predecessor is removed.
-            if !endpoint.aliases.iter().any(|alias| alias == name) {
-                endpoint.aliases.push(name.to_owned());
-            }
-            let address = self
-                .service
-                .spec
-                .endpoint
-                .addresses
-                .get(&attachment.network);
-            endpoint.ip = address.and_then(|address| address.parse().ok());
+            return Ok(());
         }
-        Ok(attach)
+
+        // A successor has a temporary name until its predecessor is removed.
+        if !endpoint.aliases.iter().any(|alias| alias == name) {
+            endpoint.aliases.push(name.to_owned());
+        }
+        let address = self.service.spec.endpoint.addresses.get(&endpoint.network);
+        endpoint.ip = address.and_then(|address| address.parse().ok());
+        Ok(())
     }
 }
 
@@ -481,7 +382,6 @@ pub(crate) fn why_stop_first(
     listening: Option<&Listening>,
 ) -> Option<String> {
     let spec = &service.spec;
-    let host = &service.host;
     let reason = match spec.update_config().order() {
         UpdateOrder::StopFirst => "its update order is stop-first",
         _ if has_fixed_address(service) => "it has a fixed address",
@@ -491,7 +391,7 @@ pub(crate) fn why_stop_first(
             "it uses the host's network"
         }
         _ if shares_namespace(project, service) => "it shares a namespace with another container",
-        _ if has_anonymous_volumes || !host.volumes_from.is_empty() => "it writes to a volume",
+        _ if has_anonymous_volumes || has_volumes_from(service) => "it writes to a volume",
         _ if let Some(mount) = spec.task.container.written_data() => {
             return Some(format!("it writes to {}", mount.source));
         }
@@ -522,9 +422,17 @@ pub(crate) fn published_ports(service: &Service) -> Vec<PortSpec> {
 
 /// Whether a service joins a namespace of another container, or another service joins its own.
 pub(crate) fn shares_namespace(project: &Project, service: &Service) -> bool {
-    let this = Owner::Service(service.name.clone());
-    let joins_it = |other: &Service| other.host.namespace_owners().any(|owner| *owner == this);
-    service.host.namespace_owners().next().is_some() || project.services.iter().any(joins_it)
+    let joins_it = |share: &Share| share.service() == Some(&service.spec.name);
+    let others = project.services.iter();
+    let mut shares = others.flat_map(|other| &other.spec.task.shares);
+
+    service.spec.task.shares.iter().any(Share::is_namespace)
+        || shares.any(|share| share.is_namespace() && joins_it(share))
+}
+
+/// Whether a service mounts the volumes of another container.
+pub(crate) fn has_volumes_from(service: &Service) -> bool {
+    !service.spec.task.shares.iter().all(Share::is_namespace)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
 use compose::{Request, Source};
+use spec::mode::Sharing;
 
 use super::*;
 
@@ -28,7 +29,10 @@ fn replica(keys: &str, number: u64) -> RunSpec {
         service: &project.services[1],
         directory: Path::new("/files"),
         salt: String::new(),
-        owners: [(Owner::Service("db".to_owned()), "1d".to_owned())].into(),
+        owners: project.services[1]
+            .shares()
+            .map(|share| (share.clone(), "1d".to_owned()))
+            .collect(),
         image_id: "sha256:1".to_owned(),
     };
     template.replica(number).expect("a container")
@@ -71,6 +75,33 @@ fn namespaces_and_volumes_of_services_are_those_of_their_containers() {
         spec.container.labels[labels::DEPENDS_ON],
         "db:service_started:true"
     );
+}
+
+#[test]
+fn a_hook_inherits_what_it_does_not_set_but_gets_no_requests() {
+    let spec = replica(
+        "user: '1000', umask: 0027, environment: {A: a, B: b}, cap_add: [NET_ADMIN], \
+        labels: {traefik.enable: 'true', team: x}, networks: {default: {aliases: [www]}}, \
+        pre_start: [{command: migrate, environment: [B=c], cap_add: [SYS_TIME], secrets: [key]}]",
+        1,
+    );
+    let [hook] = &spec.pre_start[..] else {
+        panic!("{:?}", spec.pre_start);
+    };
+
+    let container = &hook.container;
+    assert_eq!(container.command, ["migrate"]);
+    assert_eq!(container.user.as_deref(), Some("1000"));
+    assert_eq!(container.umask, Some(0o27));
+    assert_eq!(container.env, ["A=a", "B=c"]);
+    assert_eq!(container.cap_add.len(), 2);
+    assert!(container.labels.contains_key("team"));
+    assert!(!container.labels.contains_key("traefik.enable"));
+    assert_eq!(container.mounts[0].target, Path::new("/run/secrets/key"));
+    assert!(spec.container.mounts.is_empty());
+
+    let network = "name=shop_default,alias=web-pre-start";
+    assert_eq!(hook.networks, [network.parse().unwrap()]);
 }
 
 #[test]

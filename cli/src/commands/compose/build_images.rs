@@ -70,23 +70,24 @@ impl Built {
             if let Some(id) = self.id_of(image_of(service)) {
                 service.host.image_id = Some(id);
             }
-            for mount in &mut service.spec.task.container.mounts {
-                if let Some(id) = mount.image().and_then(|name| self.id_of(name)) {
-                    mount.source = id;
+            self.pin_mounts(service);
+
+            for hook in &mut service.host.pre_start {
+                if let Some(id) = self.id_of(image_of(hook)) {
+                    hook.spec.task.container.image = id;
                 }
-            }
-            for name in service
-                .host
-                .pre_start
-                .iter_mut()
-                .flat_map(|hook| &mut hook.image)
-            {
-                if let Some(id) = self.id_of(name) {
-                    *name = id;
-                }
+                self.pin_mounts(hook);
             }
         }
         project
+    }
+
+    fn pin_mounts(&self, service: &mut Service) {
+        for mount in &mut service.spec.task.container.mounts {
+            if let Some(id) = mount.image().and_then(|name| self.id_of(name)) {
+                mount.source = id;
+            }
+        }
     }
 }
 

@@ -184,12 +184,12 @@ pub(super) fn load_to_run(
 pub(super) fn further_images(services: &[&Service]) -> Vec<Service> {
     let mut found = Vec::new();
     for &service in services {
-        for image in service.host.pre_start.iter().flat_map(|hook| &hook.image) {
-            let mut other = service.clone();
-            other.spec.task.container.image = image.clone();
-            other.host.build = None;
-            found.push(other);
-        }
+        let hooks = service.host.pre_start.iter();
+        found.extend(
+            hooks
+                .filter(|hook| hook.spec.task.image_lender().is_none())
+                .cloned(),
+        );
 
         let mounts = &service.spec.task.container.mounts;
         for image in mounts.iter().filter_map(model::MountSpec::image) {

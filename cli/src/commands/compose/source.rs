@@ -72,6 +72,7 @@ impl ProjectSource {
             profiles: self.args.profiles.clone(),
             services: services.to_vec(),
             all_resources: self.args.all_resources,
+            dialect: compose::Dialect::Compose,
             underscores: self.args.compatibility || found.is_on("COMPOSE_COMPATIBILITY"),
             ..found.clone()
         })

@@ -291,7 +291,7 @@ fn in_foreground(
     let runner = Runner::new(engine, &project.name, &tell);
     let shown = services.iter().filter(|service| args.shows(service));
     for service in shown.clone() {
-        let name = service.host.container_name.clone();
+        let name = service.spec.task.container_name().map(str::to_owned);
         output.add(&name.unwrap_or_else(|| format!("{}-1", service.name)));
     }
     let foreground = Foreground {

@@ -97,6 +97,7 @@ mod tests {
             published_by: "net".to_owned(),
             endpoints: vec![Endpoint {
                 hostname: String::new(),
+                container_name: String::new(),
                 task_id: "t".to_owned(),
                 name: "web.1".to_owned(),
                 node_id: "n".to_owned(),

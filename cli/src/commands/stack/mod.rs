@@ -7,6 +7,7 @@ mod deploy;
 pub(crate) mod down;
 pub(crate) mod files;
 pub(crate) mod history;
+mod host_objects;
 mod logs;
 mod ls;
 pub(crate) mod plan;

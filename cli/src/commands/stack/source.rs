@@ -102,9 +102,13 @@ impl Selection<'_> {
         } else {
             sources.with_dependencies(self.services)
         };
+        let is_chosen = |service: &compose::Service| match &service.spec.task.pre_start {
+            Some(hook) => chosen.contains(model::short_name(&spec.name, &hook.service)),
+            None => chosen.contains(&service.name),
+        };
         let others = sources
             .services
-            .extract_if(.., |service| !chosen.contains(&service.name));
+            .extract_if(.., |service| !is_chosen(service));
         spec.untouched = others.map(|service| service.spec.name).collect();
         spec.services
             .retain(|service| !spec.untouched.contains(&service.name));
@@ -213,6 +217,7 @@ impl DeployOptions {
         let mut sources = files.sources.clone();
         selection.narrow(&mut spec, &mut sources)?;
         let running = running(client, &spec.name)?;
+        super::host_objects::attach(&mut spec, client, invocation)?;
         if self.resolve_image.is_none() {
             keep_versions(&mut spec, &sources, &running, invocation)?;
         }
@@ -253,13 +258,16 @@ impl DeployOptions {
             let host = invocation.this_host.ok_or_else(|| format!("service {}: this minictl builds only on a host with ssh://; use one, or set `image`", built.name))?;
             host.build(sources, spec, is_plan, invocation)?;
         }
-        let services = &mut spec.services;
+
+        let services = spec.services.iter_mut();
         self.registry.prepare(
-            services,
+            services.filter(|service| service.task.image_lender().is_none()),
             running,
             self.resolve_image.unwrap_or(Resolve::Always),
             invocation,
-        )
+        )?;
+        model::pinning::lend_images(&mut spec.services);
+        Ok(())
     }
 }
 

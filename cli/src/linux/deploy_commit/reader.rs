@@ -26,7 +26,10 @@ pub(crate) fn read() -> Outcome {
         ));
     }
 
-    let request = find_files(&job, &parent.caller())?;
+    let request = compose::Request {
+        dialect: compose::Dialect::Compose,
+        ..find_files(&job, &parent.caller())?
+    };
     let loaded = compose::load(&request).map_err(|error| explain(&error, &tree))?;
     for warning in &loaded.warnings {
         console::warn(&with_relative_paths(warning, &tree));

@@ -78,8 +78,11 @@ impl ContainerSpec {
             // `resources` converts these.
             memory_swap_bytes: _,
             cpu_shares: _,
+            options,
         } = self;
         self.pull_policy()?;
+        options.parse()?;
+
         let words = |words: &super::CommandLine| words.words.clone();
         let (env, unset_env) = env.iter().cloned().partition(|entry| entry.contains('='));
         let mounts = mounts.iter().map(MountSpec::config);
@@ -107,7 +110,8 @@ impl ContainerSpec {
             dns_search: dns_search.clone(),
             dns_options: dns_options.clone(),
             extra_hosts: each(extra_hosts)?,
-            resources: self.resources(limits, resources::Resources::default()),
+            resources: self.resources(limits)?,
+            umask: options.umask,
             ulimits: each(ulimits)?,
             oom_score_adj: *oom_score_adj,
             cap_add: each(cap_add)?,
@@ -158,19 +162,19 @@ impl ContainerSpec {
         spec::mode::update_interval(&self.pull).unwrap_or(None)
     }
 
-    /// The limits that a service can have, with all others taken from `rest`.
-    pub fn resources(
-        &self,
-        requested: &ResourceSpec,
-        rest: resources::Resources,
-    ) -> resources::Resources {
+    /// Returns all limits of the container.
+    fn resources(&self, requested: &ResourceSpec) -> Result<resources::Resources, ParseError> {
         let ResourceSpec {
             limits,
             pids,
-            // They are not limits.
-            reservations: _,
+            reservations,
         } = requested;
-        resources::Resources {
+
+        Ok(resources::Resources {
+            // The scheduler also takes amounts that are too small to be a limit.
+            memory_reservation: positive(reservations.memory_bytes)
+                .filter(|bytes| *bytes >= resources::MIN_MEMORY)
+                .map(ByteSize),
             memory: positive(limits.memory_bytes).map(ByteSize),
             memory_swap: match self.memory_swap_bytes {
                 0 => None,
@@ -182,8 +186,8 @@ impl ContainerSpec {
             cpus: positive(limits.nano_cpus).map(Cpus),
             cpu_shares: positive(self.cpu_shares).map(CpuShares),
             pids_limit: positive(*pids).map(|most| PidsLimit(Some(most))),
-            ..rest
-        }
+            ..self.options.limits()?
+        })
     }
 }
 
@@ -232,11 +236,12 @@ impl MountSpec {
             // It says who creates the volume, not how it is mounted.
             external: _,
             directory_volume,
-            files,
-            image_subpath,
+            // Read by `subpath()`.
+            files: _,
+            part: _,
         } = self;
         let is_copy = self.kind() == MountKind::Files;
-        let subpath = files.as_ref().and_then(|files| files.subpath.as_ref());
+        let is_image = self.kind() == MountKind::Image;
         let keys = MountKeys {
             kind: match self.kind() {
                 MountKind::Bind => mount::MountKind::Bind,
@@ -251,8 +256,11 @@ impl MountSpec {
             not_recursive: *not_recursive,
             create: *create_source,
             nocopy: *no_copy,
-            subpath: subpath.filter(|_| !is_copy).map(Into::into),
-            image_subpath: image_subpath.as_ref().map(Into::into),
+            subpath: self
+                .subpath()
+                .filter(|_| !is_copy && !is_image)
+                .map(Into::into),
+            image_subpath: self.subpath().filter(|_| is_image).map(Into::into),
             labels: match directory_volume {
                 Some(_) => Default::default(),
                 None => labels.clone(),
@@ -273,6 +281,7 @@ impl From<mount::MountSpec> for MountSpec {
             target: mount.target.display().to_string(),
             read_only: mount.read_only,
             propagation: mount.propagation.unwrap_or_default(),
+            part: mount.subpath.map(|part| part.display().to_string()),
             ..MountSpec::default()
         };
         match mount.source {
@@ -309,18 +318,17 @@ impl From<mount::MountSpec> for MountSpec {
             MountSource::Image { name, id } => MountSpec {
                 kind: MountKind::Image.into(),
                 source: id.unwrap_or(name),
-                image_subpath: mount.subpath.map(|subpath| subpath.display().to_string()),
                 ..common
             },
         }
     }
 }
 
-fn each<T: FromStr<Err = ParseError>>(texts: &[String]) -> Result<Vec<T>, ParseError> {
+pub(super) fn each<T: FromStr<Err = ParseError>>(texts: &[String]) -> Result<Vec<T>, ParseError> {
     texts.iter().map(|text| text.parse()).collect()
 }
 
-fn some(text: &str) -> Option<String> {
+pub(super) fn some(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
@@ -337,6 +345,7 @@ mod tests {
         for text in [
             "type=bind,source=/a,target=/b,readonly,bind-propagation=rslave,bind-nonrecursive",
             "source=data-{{.Task.Slot}},target=/d,volume-nocopy,volume-label=a=b",
+            "source=data,target=/d,volume-subpath=a/b",
             "target=/d,volume-opt=type=tmpfs,volume-opt=device=tmpfs",
             "type=tmpfs,target=/t,tmpfs-size=64m,tmpfs-mode=1770",
             "type=image,source=tools:2,target=/t,image-subpath=bin",

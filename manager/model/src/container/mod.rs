@@ -2,6 +2,7 @@
 
 mod config;
 mod file;
+mod options;
 mod project_files;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use spec::volume::{VolumeOptions, VolumeSpec};
 
 pub use config::ContainerError;
 pub use file::{FileError, FileKind, MountedFile};
+pub use options::{BlockIo, ContainerOptions, ParsedOptions};
 pub use project_files::{FilesContent, Folder, ProjectFiles};
 
 /// A container. Fields that are empty or 0 use the default of the image or the engine.
@@ -148,6 +150,9 @@ pub struct ContainerSpec {
     /// The log driver: `journald`, `syslog` or `none`; empty for files only.
     #[prost(string, tag = "60")]
     pub log_driver: String,
+    /// The settings that Swarm lacks.
+    #[prost(message, required, tag = "42")]
+    pub options: ContainerOptions,
 }
 
 impl ContainerSpec {
@@ -253,9 +258,9 @@ pub struct MountSpec {
     /// The files of the project that it shows, or with which its volume starts.
     #[prost(message, optional, tag = "16")]
     pub files: Option<ProjectFiles>,
-    /// The file or directory of an image that is mounted; `None` for all of it.
-    #[prost(string, optional, tag = "70")]
-    pub image_subpath: Option<String>,
+    /// The directory or file inside the volume or image that is mounted, in place of all of it.
+    #[prost(string, optional, tag = "42")]
+    pub part: Option<String>,
 }
 
 impl MountSpec {
@@ -269,9 +274,12 @@ impl MountSpec {
         self.source == other.source && self.subpath() == other.subpath()
     }
 
-    /// Returns the part of a project's directory that is mounted; `None` for all of it.
+    /// Returns the part of a volume or of a project's directory that is mounted; `None` for all.
     pub fn subpath(&self) -> Option<&str> {
-        self.files.as_ref()?.subpath.as_deref()
+        match &self.files {
+            Some(files) => files.subpath.as_deref(),
+            None => self.part.as_deref(),
+        }
     }
 
     /// Returns the name and the settings of the volume that stands for its path, if it has one.

@@ -37,10 +37,7 @@ pub fn attach_ingress_with(
         && !spec.task.networks.iter().any(of_the_node)
         && attached_networks(&spec.task).all(is_internal);
     if needed {
-        spec.task.networks.push(NetworkAttachment {
-            network: INGRESS.to_owned(),
-            aliases: Vec::new(),
-        });
+        spec.task.networks.push(NetworkAttachment::new(INGRESS));
     }
     spec
 }
@@ -112,10 +109,7 @@ mod tests {
     fn tasks_are_reached_by_the_first_network_that_leads_there() {
         let check = |networks: &str, mode: Option<PublishMode>, attached: &str, by: &str| {
             let mut spec = ServiceSpec::default();
-            let attachment = |name: &str| NetworkAttachment {
-                network: name.to_owned(),
-                aliases: Vec::new(),
-            };
+            let attachment = |name: &str| NetworkAttachment::new(name);
             spec.task.networks = networks.split_whitespace().map(attachment).collect();
             spec.endpoint.ports = mode
                 .map(|mode| PortSpec {

@@ -48,17 +48,19 @@ fn service(name: &str, networks: &[&str], ports: &[(u32, u32)]) -> Service {
     };
     service.spec.name = name.to_owned();
     for network in networks {
-        service.spec.task.networks.push(NetworkAttachment {
-            network: (*network).to_owned(),
-            aliases: Vec::new(),
-        });
+        service
+            .spec
+            .task
+            .networks
+            .push(NetworkAttachment::new(*network));
     }
     // Like the code that stores a spec.
     if networks.is_empty() && !ports.is_empty() {
-        service.spec.task.networks.push(NetworkAttachment {
-            network: INGRESS.to_owned(),
-            aliases: Vec::new(),
-        });
+        service
+            .spec
+            .task
+            .networks
+            .push(NetworkAttachment::new(INGRESS));
     }
     for (published, target) in ports {
         service.spec.endpoint.ports.push(PortSpec {

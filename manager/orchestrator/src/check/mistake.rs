@@ -143,6 +143,18 @@ pub(super) enum ValidationError {
         schedule: String,
         error: ScheduleError,
     },
+    #[error("one of its hooks has no command")]
+    EmptyHook,
+    #[error("it can have only one replica, because it has {0}")]
+    OnlyOneReplica(&'static str),
+    #[error("it shares a namespace or the volumes of `{0}`, so it must depend on that service")]
+    OwnerIsNoDependency(String),
+    #[error("it shares the network of `{0}`, so it can't have other networks, or publish ports")]
+    SharedNetwork(String),
+    #[error(
+        "its IPv6 address on network `{0}` follows from its IPv4 address; remove `ipv6_address`, and use the service's name"
+    )]
+    ChosenIpv6Address(String),
     #[error("{0}")]
     UnservableSite(String),
     #[error(transparent)]

@@ -4,6 +4,7 @@
 mod container;
 mod http;
 mod mistake;
+mod task;
 #[cfg(test)]
 mod tests;
 
@@ -105,6 +106,7 @@ fn check_all(
     data::check(view, spec, warnings)?;
     volumes::check(view, spec, warnings)?;
     networks(view, spec, warnings)?;
+    task::check(view, spec, warnings)?;
     addresses(spec)?;
     ports(view, spec)?;
     http::check(view, spec, warnings)?;

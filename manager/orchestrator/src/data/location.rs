@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use model::{
-    DataAccess, DataClaim, Node, OperationPhase, Revision, Service, Task, TaskSpec, TaskState,
-};
+use model::{DataAccess, DataClaim, Node, OperationPhase, Service, Task, TaskSpec, TaskState};
 use store::View;
 
 use super::advice::{
@@ -17,7 +15,7 @@ use super::storage::{holders, is_superseded};
 use super::users::{leaving, outdated_on, stays};
 use super::{
     DataMount, Source, is_active, is_path, is_stranded, may_have_data, mounts, node_of, own_claim,
-    slot_count, spec_of, suits,
+    pod_slots, slot_count, spec_of, suits,
 };
 use crate::service::slots::{NodeCondition, condition_and_node, node_name};
 
@@ -40,7 +38,7 @@ pub(crate) struct Location {
 
 /// Data that is only on some nodes.
 #[derive(Debug)]
-struct Need {
+pub(super) struct Need {
     source: String,
     nodes: Nodes,
     /// The other service whose data this slot follows.
@@ -71,7 +69,7 @@ impl Locator {
         }
     }
 
-    /// Where a slot may run with this task specification.
+    /// Where a slot may run with this task specification. The data of its pod counts too.
     pub(crate) fn locate(
         &self,
         view: &View,
@@ -79,6 +77,29 @@ impl Locator {
         task: &TaskSpec,
         slot: u64,
     ) -> Location {
+        let mut location = self.locate_alone(view, service, task, slot);
+        for (other, slot) in pod_slots(view, service, task) {
+            let theirs = self.locate_alone(view, other, &other.spec.task, slot);
+            location.needs.extend(theirs.needs.into_iter().map(|need| {
+                Need {
+                    followed: need
+                        .followed
+                        .or_else(|| Some(format!("{}.{slot}", other.spec.name))),
+                    ..need
+                }
+            }));
+            location.relocation = location.relocation.max(theirs.relocation);
+            location.choice = location.choice.or(theirs.choice);
+
+            // That one is placed where this slot is, so neither can wait for the other.
+            location
+                .awaited
+                .take_if(|writer| *writer == other.spec.name);
+        }
+        location
+    }
+
+    fn locate_alone(&self, view: &View, service: &Service, task: &TaskSpec, slot: u64) -> Location {
         let mounts = mounts(view, service, task, slot);
         let mut location = Location {
             access: mounts.iter().map(|mount| mount.access).min(),
@@ -273,7 +294,11 @@ enum Demand {
 }
 
 /// The claims on a volume, or on the paths that have the same files as a path.
-fn related_claims<'a>(view: &'a View, service: &Service, source: &str) -> Vec<&'a DataClaim> {
+pub(super) fn related_claims<'a>(
+    view: &'a View,
+    service: &Service,
+    source: &str,
+) -> Vec<&'a DataClaim> {
     if !is_path(source) {
         return view.claims_to(source).map(Arc::as_ref).collect();
     }
@@ -298,7 +323,7 @@ fn overlaps(service: &Service, path: &str, written: &str) -> bool {
 
 /// The nodes with the current copies of some data, by the best evidence that there is: slots that
 /// use it, then the newest claim of the lowest slot, then jobs, then what nodes report.
-fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) -> Need {
+pub(super) fn copies(view: &View, service_name: &str, source: &str, claims: &[&DataClaim]) -> Need {
     let with = |access: DataAccess| {
         claims
             .iter()
@@ -356,6 +381,13 @@ fn names<'a>(view: &View, nodes: impl Iterator<Item = &'a Node>) -> Nodes {
 }
 
 impl Location {
+    pub(super) fn of(needs: Vec<Need>) -> Self {
+        Location {
+            needs,
+            ..Location::default()
+        }
+    }
+
     /// Returns each source with each node that has it.
     fn places(&self) -> impl Iterator<Item = (&str, &str)> {
         self.needs
@@ -545,39 +577,4 @@ pub fn kept_by_drain(view: &View, node: &Node) -> Vec<String> {
     };
     let tasks = view.tasks_on(&node.id).filter(|task| task.is_wanted());
     tasks.filter_map(kept).collect()
-}
-
-/// A global job that mounts the volume of a service runs only on the nodes that have it.
-fn of_global_job(view: &View, service: &Service, task: &TaskSpec) -> Location {
-    let volumes = mounts(view, service, task, 0).into_iter();
-    let needs = volumes
-        .filter(|volume| !is_path(&volume.source))
-        .filter_map(|mount| {
-            let claims = related_claims(view, service, &mount.source);
-            let has_owner = claims
-                .iter()
-                .any(|claim| claim.access() == DataAccess::Owner);
-            has_owner.then(|| copies(view, &service.spec.name, &mount.source, &claims))
-        });
-    Location {
-        needs: needs.collect(),
-        ..Location::default()
-    }
-}
-
-/// Whether the data of a global job allows a task on this node. Always true for other services.
-pub(crate) fn global_job_fits(view: &View, revision: &Revision, node: &Node) -> bool {
-    let service = view.services().get(&revision.service_id);
-    let job = service.filter(|service| service.spec.is_job() && service.spec.is_global());
-    job.is_none_or(|job| of_global_job(view, job, &revision.task).allows(&node.id))
-}
-
-/// Why a global job can run on none of the nodes that have its data.
-pub(crate) fn global_job_wait(view: &View, service: &Service) -> Option<String> {
-    if !service.spec.is_job() || !service.spec.is_global() {
-        return None;
-    }
-    let task = &service.spec.task;
-    let wait = of_global_job(view, service, task).wait(view, task, &service.spec.name)?;
-    Some(wait.reason)
 }

@@ -24,6 +24,7 @@ mod advice;
 mod check;
 mod claims;
 mod error;
+mod global_jobs;
 mod location;
 mod moves;
 mod project_files;
@@ -50,7 +51,8 @@ pub(crate) use advice::{outdated, unknown_copy};
 pub(crate) use check::{abandoned, check, left_behind, renamed_volumes};
 pub(crate) use claims::{claim_for, claim_on, put, record};
 pub(crate) use error::DataError;
-pub(crate) use location::{Location, Locator, global_job_fits, global_job_wait, is_relocated};
+pub(crate) use global_jobs::{global_job_fits, global_job_wait};
+pub(crate) use location::{Location, Locator, is_relocated};
 pub use location::{kept_by_drain, wait_of};
 pub use moves::{MoveError, SlotMove, move_slot};
 pub use project_files::nodes_with_files;
@@ -65,6 +67,7 @@ pub use writers::is_going;
 pub(crate) use writers::{check_orphans, check_owner, other_writer, writes_of};
 
 use crate::constraint::Constraint;
+use crate::pod;
 use crate::service::slots::{NodeCondition, node_condition};
 
 /// A volume or a path of the node that a slot mounts.
@@ -308,7 +311,40 @@ pub(crate) fn has_placeholder(source: &str) -> bool {
 /// Whether the placement of a task may depend on data.
 pub(crate) fn may_have_data(view: &View, task: &Task) -> bool {
     let service = view.services().get(&task.service_id);
-    service.is_some_and(|service| !mounts_of(view, service, task).is_empty())
+    service.is_some_and(|service| !mounts_with_pod(view, service, task).is_empty())
+}
+
+/// Returns the slots of the other services in the pod of a slot. A service without replicas keeps
+/// its data, so its first slot counts.
+fn pod_slots<'a>(
+    view: &'a View,
+    service: &Service,
+    task: &TaskSpec,
+) -> impl Iterator<Item = (&'a Service, u64)> + use<'a> {
+    let others = pod::others(view, service, task).into_iter();
+    others
+        .filter(|other| !other.spec.is_global())
+        .flat_map(|other| (1..=slot_count(other).max(1)).map(move |slot| (other, slot)))
+}
+
+/// The data that a task mounts, and that of its pod, which it has to stay with.
+fn mounts_with_pod(view: &View, service: &Service, task: &Task) -> Vec<DataMount> {
+    let mut all = mounts_of(view, service, task);
+    if task.slot != 0 {
+        for (other, slot) in pod_slots(view, service, spec_of(view, service, task)) {
+            all.extend(mounts(view, other, &other.spec.task, slot));
+        }
+    }
+    all
+}
+
+/// Whether a slot of a service owns data on another node than this one.
+pub(crate) fn is_elsewhere(view: &View, service: &Service, node_id: &str) -> bool {
+    view.claims_of(&service.spec.name).any(|claim| {
+        claim.access() == DataAccess::Owner
+            && is_active(view, claim)
+            && node_of(view, claim) != node_id
+    })
 }
 
 /// Whether a task's slot was given another node than the one that the task is on.

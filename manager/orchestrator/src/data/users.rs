@@ -10,8 +10,8 @@ use model::{
 use store::View;
 
 use super::{
-    claims_of_slot, expand, is_active, is_scaled_away, mounts, mounts_of, node_of, own_claim,
-    slot_count, spec_of, user_of,
+    claims_of_slot, expand, is_active, is_scaled_away, mounts, mounts_of, mounts_with_pod, node_of,
+    own_claim, pod_slots, slot_count, spec_of, user_of,
 };
 
 /// A slot with data on a node.
@@ -92,6 +92,12 @@ pub(crate) fn users_on<'a>(view: &'a View, node_id: &str) -> Vec<User<'a>> {
         let kept = mounts(view, service, task, slot).into_iter();
         user.sources
             .extend(kept.map(|mount| (mount.source, mount.access != DataAccess::Reader)));
+        // The data of a pod moves as a whole.
+        for (other, slot) in pod_slots(view, service, task) {
+            let of_pod = mounts(view, other, &other.spec.task, slot).into_iter();
+            user.sources
+                .extend(of_pod.map(|mount| (mount.source, mount.access != DataAccess::Reader)));
+        }
         // A stateless service keeps nothing, but uses what it finds.
         let all = task.container.mounts.iter();
         user.sources.extend(all.filter_map(|mount| {
@@ -213,13 +219,16 @@ pub(crate) fn reason_to_stop(view: &View, service: &Service, task: &Task) -> Opt
         return None;
     }
 
-    mounts_of(view, service, task).iter().find_map(|mount| {
-        let relocation = leaving(view, &mount.source, &task.node_id);
-        if relocation.is_some_and(|operation| operation.phase() >= OperationPhase::Stop) {
-            return Some("its volumes are moved or restored");
-        }
-        outdated_on(view, &mount.source, &task.node_id).map(|_| "its volume has gone back in time")
-    })
+    mounts_with_pod(view, service, task)
+        .iter()
+        .find_map(|mount| {
+            let relocation = leaving(view, &mount.source, &task.node_id);
+            if relocation.is_some_and(|operation| operation.phase() >= OperationPhase::Stop) {
+                return Some("its volumes are moved or restored");
+            }
+            outdated_on(view, &mount.source, &task.node_id)
+                .map(|_| "its volume has gone back in time")
+        })
 }
 
 /// Whether a volume could not leave its drained node.
@@ -229,7 +238,7 @@ pub(super) fn stays(view: &View, name: &str, node_id: &str) -> bool {
 
 /// Whether a task runs on its node in spite of a drain, because its volumes could not leave.
 pub(crate) fn ignores_drain(view: &View, service: &Service, task: &Task) -> bool {
-    mounts_of(view, service, task)
+    mounts_with_pod(view, service, task)
         .iter()
         .any(|mount| stays(view, &mount.source, &task.node_id))
 }

@@ -159,6 +159,7 @@ fn networks(view: &View, service: &Service) -> Vec<ServiceNetwork> {
         // Services share this network only for published ports, so they don't find each other by
         // name there.
         if attachment.network != INGRESS {
+            let within = within.filter(|_| !attachment.hides_service_name);
             let all = std::iter::once(name.as_str()).chain(within);
             for name in all.chain(attachment.aliases.iter().map(String::as_str)) {
                 if !names.iter().any(|known| known == name) {
@@ -218,10 +219,20 @@ fn endpoint(view: &View, service: &Service, task: &Task, state: EndpointState) -
         task_id: task.id.clone(),
         name: task.name(&service.spec.name),
         hostname: hostname(view, service, task).unwrap_or_default(),
+        container_name: container_name(view, service, task).unwrap_or_default(),
         node_id: task.node_id.clone(),
         state: state.into(),
         addresses: addresses.into_iter().map(address).collect(),
     })
+}
+
+/// The name that Docker Compose would give to the container of a task.
+fn container_name(view: &View, service: &Service, task: &Task) -> Option<String> {
+    let spec = &view.revision(&service.id, task.revision)?.task;
+    let naming = spec.naming.as_ref().filter(|_| spec.one_off.is_none())?;
+    let stack = &view.stacks().get(&service.stack_id)?.name;
+    let short = model::short_name(stack, &service.spec.name);
+    Some(naming.container(stack, short, task.slot))
 }
 
 /// The host name that the service gives to a task, as its node expands it.

@@ -46,6 +46,7 @@ fn attachment(network: &str, aliases: &[&str]) -> NetworkAttachment {
     NetworkAttachment {
         network: network.to_owned(),
         aliases: aliases.iter().map(|alias| (*alias).to_owned()).collect(),
+        ..Default::default()
     }
 }
 

@@ -25,9 +25,27 @@ use ownership::{Owner, repository};
 const MAX_EXAMINED: usize = 200;
 
 /// The kinds of allowances. `docs/guides/deploy-keys.md` explains them.
-const KINDS: [&str; 18] = [
-    "backup", "bind", "bind-ro", "cap", "config", "device", "host", "image", "label", "network",
-    "option", "port", "push", "registry", "secret", "service", "subnet", "volume",
+const KINDS: [&str; 20] = [
+    "backup",
+    "bind",
+    "bind-ro",
+    "cap",
+    "config",
+    "container",
+    "device",
+    "host",
+    "image",
+    "label",
+    "name",
+    "network",
+    "option",
+    "port",
+    "push",
+    "registry",
+    "secret",
+    "service",
+    "subnet",
+    "volume",
 ];
 
 /// How many one-off commands a stack may have before a key can't start another.

@@ -66,6 +66,17 @@ let ports = &mut service.endpoint.ports;
         "pid" => container.pid = value,
         "ipc" => container.ipc = value,
         "cgroup" => container.cgroup_parent = value,
+        "uts" => container.options.uts = value,
+        "runtime" => container.options.runtime = value,
+        "device-rule" => container.options.device_cgroup_rules.push(value),
+        "link" => container.options.external_links.push(value),
+        "mac" => service.task.networks[0].mac_address = Some(value),
+        "lan" => service.task.node_networks.push(NodeAttachment { attachment: NetworkAttachment::new(value), network: Some(NodeNetwork::default()), ipv4_address: None }),
+        "joins" => service.task.shares.push(with(|share: &mut Share| share.owner = value)),
+        "of-container" => service.task.shares[0].of_container = true,
+        "hook" => service.task.pre_stop.push(with(|hook: &mut Hook| hook.privileged = value == "privileged")),
+        "before" => service.task.pre_start = Some(PreStart { service: value, has_own_image: true }),
+        "container-name" => service.task.naming = Some(ComposeNaming { container_name: Some(value), ..Default::default() }),
         "new-secret" => stack.secrets.push(with(|secret: &mut SecretSpec| secret.name = value)),
         "new-config" => stack.configs.push(with(|config: &mut ConfigSpec| config.name = value)),
         "new-network" => stack.networks.push(with(|network: &mut NetworkSpec| network.name = value)),
@@ -193,9 +204,16 @@ name=shop_eu_db -> volume=shop_eu_db.1.data-49f653fe
     privileged cap=all device=/dev/sda -> cap=ALL device=/dev/sda option=privileged
     pid=host ipc=container:a cgroup=/ -> option=cgroup_parent option=ipc option=pid
     security=seccomp=unconfined ulimit=rtprio=99 -> option=security_opt option=ulimits
+    no-network joins=shop_vpn hook=plain before=shop_db container-name=shop-web ->
+    no-network joins=shop_api -> option=privileged
+    no-network joins=blog_db before=blog_web -> service=blog_db service=blog_web
+    no-network joins=shop_vpn of-container link=db:alias -> container=db container=shop_vpn
+    lan=shop_lan mac=02:00:00:00:00:01 -> network=shop_lan option=mac_address option=macvlan
+    uts=host runtime=other device-rule=a -> option=device_cgroup_rules option=runtime option=uts
+    hook=privileged container-name=shopping -> name=shopping option=privileged
     logging=none ->
-logging=syslog -> option=logging
-dns=127.0.0.1 oom=-1 -> option=dns option=oom_score_adj";
+    logging=syslog -> option=logging
+    dns=127.0.0.1 oom=-1 -> option=dns option=oom_score_adj";
 
 #[test]
 fn every_way_out_of_a_stack_needs_an_allowance() {

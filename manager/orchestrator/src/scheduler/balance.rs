@@ -30,7 +30,8 @@ pub(crate) fn crowded_node(view: &View, revision: &Revision, now: Timestamp) -> 
     }
     let mut node_set = Scheduler::new(view).node_set;
     room::keep(&mut node_set, view, &group);
-    let to = NodeSelector::new(&node_set, &group, &location, &HashMap::new(), now)
+    let allows = |node: &model::Node| location.allows(&node.id);
+    let to = NodeSelector::new(&node_set, &group, &allows, &HashMap::new(), now)
         .next(&node_set, &group)?;
     let target = node_set.at(to);
     let to = target.node.as_deref()?;

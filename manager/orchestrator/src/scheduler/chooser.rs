@@ -14,13 +14,12 @@ use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use std::time::Duration;
 
-use model::Resources;
+use model::{Node, Resources};
 use spec::Timestamp;
 
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, leaves_room, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
-use crate::data::Location;
 
 /// A node with this many recent failures of a service is only used if there is no other.
 const MAX_FAILURES: usize = 5;
@@ -64,7 +63,7 @@ impl NodeSelector {
     pub(super) fn new(
         node_set: &NodeSet,
         group: &Group,
-        location: &Location,
+        allows: &dyn Fn(&Node) -> bool,
         replaced: &HashMap<usize, u32>,
         now: Timestamp,
     ) -> Self {
@@ -72,7 +71,7 @@ impl NodeSelector {
             .nodes()
             .map(|(place, node, info)| Candidate {
                 place,
-                fit: location.allows(&node.id) && passes(STATIC_FILTERS, group, info),
+                fit: allows(node) && passes(STATIC_FILTERS, group, info),
                 failing: is_last_resort(group, info, now),
                 staying: info.wanted(group) - replaced.get(&place).unwrap_or(&0),
             })

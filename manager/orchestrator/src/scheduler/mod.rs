@@ -4,8 +4,8 @@
 //! Nodes pass filters (`filter`), and the best of the rest is chosen (`chooser`). Tasks of one
 //! revision are placed together, so that what they have in common is computed once.
 //!
-//! Tasks with volumes or bind mounts are placed one after another, by [`Scheduler::place_pending`]
-//! (`with_data`), because each decides where the data is for those that follow.
+//! Tasks with volumes or bind mounts, and those of a pod, are placed one after another, by
+//! [`Scheduler::place_pending`] (`with_data`), because each decides for those that follow.
 
 mod balance;
 mod chooser;
@@ -29,7 +29,7 @@ use store::{Change, Event, EventObject, Kind, Object, Stored, View};
 
 use crate::Plan;
 use crate::allocator;
-use crate::data::{self, Location};
+use crate::data;
 use crate::volumes;
 pub(crate) use balance::crowded_node;
 use chooser::NodeSelector;
@@ -38,7 +38,7 @@ use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 pub(crate) use fit::fits;
 use group::Group;
 use node_set::NodeSet;
-use with_data::DataPlacement;
+use with_data::{DataPlacement, depends_on_others};
 
 /// How long a pending task keeps its message before it is updated.
 const REASON_INTERVAL: Duration = Duration::from_secs(5);
@@ -146,7 +146,7 @@ impl Scheduler {
             }
             self.planned.insert(task.id.clone());
             self.node_set.put(task, group.clone());
-            if needs_node(task) && !data::may_have_data(view, task) {
+            if needs_node(task) && !depends_on_others(view, task) {
                 asking.push(at);
             }
         }
@@ -198,7 +198,7 @@ impl Scheduler {
             let group = self.group(view, &first.service_id, first.revision);
             let (with_data, others): (Vec<_>, Vec<_>) = tasks
                 .into_iter()
-                .partition(|task| data::may_have_data(view, task));
+                .partition(|task| depends_on_others(view, task));
             let mut decisions: Vec<Decision> = with_data
                 .iter()
                 .map(|task| placement.decide(self, &group, task, now))
@@ -279,8 +279,7 @@ impl Scheduler {
             .collect();
 
         if decisions.iter().any(Option::is_none) {
-            let mut chooser =
-                NodeSelector::new(&self.node_set, group, &Location::default(), &replaced, now);
+            let mut chooser = NodeSelector::new(&self.node_set, group, &|_| true, &replaced, now);
             let mut reason: Option<Arc<str>> = None;
             for (pending, decision) in pending_tasks.iter().zip(&mut decisions) {
                 if decision.is_some() {

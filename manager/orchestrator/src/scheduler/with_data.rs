@@ -1,10 +1,11 @@
-//! Places tasks that have volumes or bind mounts, and claims their data on the chosen nodes.
+//! Places tasks that have volumes or bind mounts, or run with other tasks, and claims their data on
+//! the chosen nodes.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{DataClaim, Task};
+use model::{DataClaim, Node, Service, Task, TaskState};
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
@@ -13,6 +14,20 @@ use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 use super::group::Group;
 use super::{Decision, PendingTask, Scheduler, room, unallocated};
 use crate::data::{self, Locator};
+use crate::pod::{self, Home};
+use crate::service::slots::{SlotTasks, Slots, node_name};
+
+/// Whether the node of a task may depend on data, or on the nodes of other tasks.
+pub(super) fn depends_on_others(view: &View, task: &Task) -> bool {
+    let runs_with_others = |service: &Service| {
+        let spec = data::spec_of(view, service, task);
+        spec.pre_start.is_some() || !pod::others(view, service, spec).is_empty()
+    };
+    let service = view.services().get(&task.service_id);
+
+    data::may_have_data(view, task)
+        || (task.slot != 0 && service.is_some_and(|service| runs_with_others(service)))
+}
 
 /// The decisions of one plan about tasks with data.
 pub(super) struct DataPlacement<'a> {
@@ -51,13 +66,41 @@ impl<'a> DataPlacement<'a> {
             return wait("its service was removed".to_owned());
         };
         let spec = data::spec_of(view, service, task);
+        let home = pod::home(view, service, task);
+        if let Home::Awaits(anchor) = home {
+            return wait(format!("it runs with {anchor}, which has no node yet"));
+        }
+        let nearby = nearby_task(view, service, task);
+        if nearby.is_some_and(|other| other.status.state() == TaskState::New) {
+            return wait("it runs where its service does, which has no node yet".to_owned());
+        }
+
         let locator = self.locator.get_or_init(|| Locator::new(view));
         let location = locator.locate(&self.ahead, service, spec, task.slot);
         let pending = [PendingTask::of(task)];
         let replaced = scheduler.replaced(view, group, &pending);
         room::keep(&mut scheduler.node_set, view, group);
         let nodes = &scheduler.node_set;
-        let place = NodeSelector::new(nodes, group, &location, &replaced, now).next(nodes, group);
+
+        let others = pod::others(view, service, spec);
+        let pod_refusal = |node: &Node| match home {
+            Home::Anchor => pod::refusal(view, service, &others, node),
+            _ => None,
+        };
+        let choose = |only: Option<&str>| {
+            let allows = |node: &Node| {
+                only.is_none_or(|id| id == node.id)
+                    && location.allows(&node.id)
+                    && pod_refusal(node).is_none()
+            };
+            NodeSelector::new(nodes, group, &allows, &replaced, now).next(nodes, group)
+        };
+        let place = match home {
+            Home::With(node_id, _) => choose(Some(node_id)),
+            _ => nearby
+                .and_then(|other| choose(Some(&other.node_id)))
+                .or_else(|| choose(None)),
+        };
         let place = place.or_else(|| {
             let place = nodes.find(location.last_resort(view, spec)?)?;
             refusal(CAPACITY_FILTERS, group, nodes.at(place))
@@ -68,20 +111,30 @@ impl<'a> DataPlacement<'a> {
         let Some((place, node)) = chosen else {
             let why_not = |id: &str| {
                 let node = nodes.at(nodes.find(id)?);
-                let refused = refusal(STATIC_FILTERS, group, node);
-                Some(
-                    refused
-                        .or_else(|| refusal(CAPACITY_FILTERS, group, node))?
-                        .1,
-                )
+                let refused = refusal(STATIC_FILTERS, group, node)
+                    .or_else(|| refusal(CAPACITY_FILTERS, group, node));
+                refused
+                    .map(|(_, why)| why)
+                    .or_else(|| pod_refusal(node.node.as_ref()?))
             };
-            return wait(
-                match location.wait(view, spec, &task.name(&service.spec.name)) {
-                    Some(wait) => wait.to_string(),
-                    None if location.is_anywhere() => scheduler.explain(group),
-                    None => location.explain(why_not),
-                },
-            );
+            let for_pod = view.nodes().iter().find_map(|node| {
+                let why = pod_refusal(node).filter(|_| data::suits(spec, node))?;
+                Some(format!(
+                    "no suitable node ({}: {why})",
+                    node.description.hostname
+                ))
+            });
+
+            let slot_name = task.name(&service.spec.name);
+            return wait(match (location.wait(view, spec, &slot_name), home) {
+                (Some(wait), _) => wait.to_string(),
+                (None, Home::With(id, anchor)) if let Some(why) = why_not(id) => {
+                    let node = node_name(view, id);
+                    format!("it runs with {anchor} on {node}, which can't take it ({why})")
+                }
+                _ if location.is_anywhere() => for_pod.unwrap_or_else(|| scheduler.explain(group)),
+                _ => location.explain(why_not),
+            });
         };
         if let Some(reason) = data::other_writer(view, task, &node.id) {
             return wait(reason);
@@ -113,4 +166,22 @@ impl<'a> DataPlacement<'a> {
             .map(|claim| data::put(self.view, DataClaim::clone(claim)))
             .collect()
     }
+}
+
+/// Returns the task whose node a task gets if that suits it. A `pre_start` hook prepares the
+/// anonymous volumes of the first replica of its service. A pod stays where it is, because its
+/// images are there.
+fn nearby_task<'a>(view: &'a View, service: &Service, task: &Task) -> Option<&'a Task> {
+    if let Some(hook) = &data::spec_of(view, service, task).pre_start {
+        let slots = Slots::of(view, &view.services().named(&hook.service)?.id);
+        return slots.iter().find_map(|slot| SlotTasks::of(slot).newest);
+    }
+    if !pod::is_owner(view, service) {
+        return None;
+    }
+
+    let earlier = view.tasks_of(&service.id).map(Arc::as_ref);
+    earlier
+        .filter(|earlier| earlier.slot == task.slot && earlier.status.running_since.is_some())
+        .max_by_key(|earlier| earlier.meta.created_at)
 }

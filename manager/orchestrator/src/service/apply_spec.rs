@@ -261,6 +261,7 @@ fn carry_over(view: &View, known: &Service, mut spec: ServiceSpec) -> ServiceSpe
     if auth.is_none() {
         auth.clone_from(&known.spec.task.container.registry_auth);
     }
+    keep_origin(&known.spec, &mut spec);
     if let (Some(ServiceMode::Replicated(now)), Some(ServiceMode::Replicated(asked))) =
         (&known.spec.mode, &mut spec.mode)
         && let (Some(limits), Some(_)) = (&spec.autoscale, &known.autoscaled)
@@ -273,6 +274,26 @@ fn carry_over(view: &View, known: &Service, mut spec: ServiceSpec) -> ServiceSpe
         asked.replicas = placed.max(1).clamp(limits.min, limits.max);
     }
     spec
+}
+
+/// Keeps the paths of the compose files if nothing else replaces the tasks, so that the same files
+/// in another folder are no change.
+fn keep_origin(known: &ServiceSpec, spec: &mut ServiceSpec) {
+    let (Some(old), Some(new)) = (&known.task.naming, &spec.task.naming) else {
+        return;
+    };
+    if old.origin == new.origin {
+        return;
+    }
+
+    let mut unmoved = spec.clone();
+    unmoved.task.naming = Some(model::ComposeNaming {
+        origin: old.origin.clone(),
+        ..new.clone()
+    });
+    if revision::is_same(known, &unmoved) {
+        *spec = unmoved;
+    }
 }
 
 /// The specification for a rollback. During an update, it is still the one from before the update,

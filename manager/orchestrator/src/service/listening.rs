@@ -16,7 +16,8 @@ pub(super) fn expected_ports(
     service: &Service,
     revision: u64,
 ) -> Option<ExpectedPorts> {
-    if service.spec.is_job() {
+    // The ports of an owner may be those of other services, which wait until it runs.
+    if service.spec.is_job() || crate::pod::is_owner(view, service) {
         return None;
     }
     let listening_of = |revision| {

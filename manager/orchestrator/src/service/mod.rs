@@ -10,6 +10,7 @@
 //!   for all of them.
 //! - Before a task that receives requests is stopped, it drains (`drain`). The reason is not stored
 //!   but computed each time. If it no longer applies, the task stays.
+//! - `owners` stops a task with the one whose namespace or volumes it shares.
 //! - `overtime` says which tasks may run on after they were told to stop.
 //! - [`one_off`] has the jobs of `compose run`.
 //! - `rebalance` moves tasks to new nodes, if that is requested or they all share one.
@@ -32,6 +33,7 @@ mod job;
 pub(crate) mod listening;
 pub mod one_off;
 pub(crate) mod overtime;
+mod owners;
 pub(crate) mod proof;
 mod rebalance;
 pub(crate) mod releases;
@@ -82,6 +84,9 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     draft.claim(data::record(view, known, &slots));
     if known.removing {
         removal::carry_on(&mut draft, &slots);
+        return draft.plan();
+    }
+    if owners::follow(&mut draft, &slots) {
         return draft.plan();
     }
     if known.spec.is_one_off() {

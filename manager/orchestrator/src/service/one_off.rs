@@ -62,9 +62,22 @@ pub fn spec(service: &Service, command: Command, suffix: &str) -> ServiceSpec {
     task.placement.at_most_one = false;
     // Requests for the service must not reach it.
     task.networks.retain(|attached| attached.network != INGRESS);
-    for attached in &mut task.networks {
+    let of_node = task.node_networks.iter_mut().map(|attached| {
+        attached.ipv4_address = None;
+        &mut attached.attachment
+    });
+    for attached in task.networks.iter_mut().chain(of_node) {
         attached.aliases.clear();
+        attached.mac_address = None;
+        attached.ipv6_address = None;
     }
+    task.container.options.mac_address.clear();
+    if let Some(naming) = &mut task.naming {
+        naming.container_name = None;
+    }
+    // As in Docker Compose, it only has the hook after its start.
+    task.pre_start = None;
+    task.pre_stop.clear();
 
     let container = &mut task.container;
     if !command.words.is_empty() || command.entrypoint.is_some() {

@@ -15,7 +15,7 @@ use store::View;
 use super::listening::takes_connections;
 use super::slots::{NodeCondition, Slots, condition_of};
 use crate::constraint::Constraint;
-use crate::{data, restart, rollout, stability};
+use crate::{data, pod, restart, rollout, stability};
 
 /// What holds for all tasks of a service.
 pub(super) struct Rules<'a> {
@@ -28,6 +28,10 @@ pub(super) struct Rules<'a> {
     pub(super) is_job: bool,
     /// Whether it has several replicas, and one node runs them all.
     pub(super) is_on_one_node: bool,
+    /// Whether it shares a namespace or volumes with another service, in either direction.
+    pub(super) is_in_pod: bool,
+    /// Whether another service shares its namespace or its volumes.
+    pub(super) is_owner: bool,
     /// Whether the gate is open for the newest revision.
     open: bool,
     /// Whether tasks of older revisions also wait at the gate.
@@ -86,13 +90,18 @@ impl<'a> Rules<'a> {
             }
         }
         let monitor = rollout::monitor_period(&update_config(service));
+        let is_owner = pod::is_owner(view, service);
+        let is_in_pod = is_owner || service.spec.task.owners().next().is_some();
+
         Rules {
             view,
             goal: service.revision,
             retry_version: service.retry_version,
             per_node: service.spec.is_global(),
             is_job: service.spec.is_job(),
-            is_on_one_node: slots.only_node().is_some(),
+            is_on_one_node: slots.only_node().is_some() && !is_in_pod,
+            is_in_pod,
+            is_owner,
             open,
             always: service.spec.gate.always,
             rolls_back,
@@ -172,7 +181,7 @@ impl<'a> Rules<'a> {
     /// Whether tasks may be moved to spread the service evenly.
     pub(super) fn rebalances(&self) -> bool {
         self.revision(self.goal)
-            .is_some_and(|goal| goal.task.placement.rebalance)
+            .is_some_and(|goal| goal.task.placement.rebalance && !self.is_in_pod)
     }
 
     /// Whether the old and the new task may run at the same time.
@@ -191,11 +200,15 @@ impl<'a> Rules<'a> {
 
     /// Whether the old and the new task would have no conflict over ports or data.
     fn can_coexist(&self, old: u64, new: u64) -> bool {
+        // The programs that listen in the namespace of an owner only come when the old one is gone.
         if self.is_job
+            || self.is_owner
             || [old, new]
                 .into_iter()
                 .filter_map(|number| self.revision(number))
-                .any(|revision| revision.task.placement.at_most_one)
+                .any(|revision| {
+                    revision.task.placement.at_most_one || revision.task.has_fixed_address()
+                })
         {
             return false;
         }
@@ -297,7 +310,9 @@ fn was_started(task: &Task) -> bool {
         || matches!(task.status.state(), TaskState::Complete | TaskState::Failed)
 }
 
-/// Whether a task has something exclusive: a host port, or data that it writes.
+/// Whether a task has something exclusive: a host port, data that it writes, or a place in the
+/// namespaces and volumes of another container.
 pub(super) fn has_exclusive_resource(revision: &Revision) -> bool {
-    !revision.ports.is_empty() || revision.task.container.written_data().is_some()
+    let task = &revision.task;
+    !revision.ports.is_empty() || task.container.written_data().is_some() || !task.shares.is_empty()
 }

@@ -21,7 +21,7 @@ use super::slots::{
     node_name, serves,
 };
 use crate::restart::{self, RestartDecision};
-use crate::{data, shutdown};
+use crate::{data, pod, shutdown};
 
 /// Why tasks of a node that is leaving the cluster stop.
 pub(super) const NODE_LEAVES: &str = "is leaving the cluster";
@@ -225,7 +225,10 @@ pub(super) fn initial_state<'a>(
             && (may_live(view, task) || shares_volumes(task))
             && !is_in_background(view, task)
     };
-    if !rules.may_start(next.revision) || slot.iter().any(in_the_way) {
+    if !rules.may_start(next.revision)
+        || slot.iter().any(in_the_way)
+        || !pod::may_start(view, &draft.service, next)
+    {
         return TaskState::Ready;
     }
 
@@ -408,6 +411,8 @@ fn must_change_node(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revis
         NodeCondition::Active => {
             node.is_some_and(|node| !rules.suits(revision, node))
                 || data::is_displaced(draft.view, &draft.service, task)
+                || (rules.is_in_pod
+                    && pod::reason_to_move(draft.view, &draft.service, task).is_some())
         }
         NodeCondition::Down | NodeCondition::Gone => false,
     }
@@ -478,13 +483,25 @@ fn is_active(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> bool {
 }
 
 fn task_condition(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> TaskCondition {
-    let view = draft.view;
     if task.status.state() == TaskState::Orphaned {
         return TaskCondition::Lost;
     }
-    if has_ended(task) {
-        return TaskCondition::Ended;
+    if !has_ended(task) {
+        return condition_on_node(draft, rules, task);
     }
+
+    // Others mount the volumes of its container, so it runs again where they can run.
+    let lends_volumes =
+        rules.is_owner && !rules.is_job && task.status.state() == TaskState::Complete;
+    match lends_volumes.then(|| condition_on_node(draft, rules, task)) {
+        Some(TaskCondition::Active) | None => TaskCondition::Ended,
+        Some(condition) => condition,
+    }
+}
+
+/// Says whether a task can stay on its node.
+fn condition_on_node(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> TaskCondition {
+    let view = draft.view;
     debug_assert!(is_runnable(task), "only those are asked about");
     let (node_condition, node) = node_for(draft, task);
     match node_condition {
@@ -508,6 +525,11 @@ fn task_condition(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> Task
             Some(node) if !rules.suits(task.revision, node) => {
                 let node = node_name(view, &task.node_id);
                 TaskCondition::MustMove(format!("node {node} no longer satisfies the constraints"))
+            }
+            _ if rules.is_in_pod
+                && let Some(reason) = pod::reason_to_move(view, &draft.service, task) =>
+            {
+                TaskCondition::MustMove(reason)
             }
             _ => TaskCondition::Active,
         },

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use model::{DependencyCondition, RestartCondition, ServiceSpec, StackSpec};
+use model::{DependencyCondition, RestartCondition, Service, ServiceSpec, StackSpec};
 use store::View;
 
 use super::StackError;
+use crate::service::matches_spec;
 
 /// Checks whether dependencies can be met, and returns warnings. `stays` says whether a service
 /// outside the deployment will still exist.
@@ -44,6 +45,51 @@ pub(super) fn check(
         }
     }
     Ok(warnings)
+}
+
+/// Checks the services whose namespaces or volumes others share. `orphans` are the services that
+/// stay, although the files no longer have them.
+pub(super) fn check_owners(
+    view: &View,
+    spec: &StackSpec,
+    orphans: &[&Service],
+) -> Result<(), StackError> {
+    let in_files = |name: &str| spec.services.iter().find(|other| other.name == name);
+    let refuse = |why: String| Err(StackError::Service(why));
+
+    for service in &spec.services {
+        let name = &service.name;
+        for owner in service.task.owners() {
+            match in_files(owner) {
+                None => {
+                    return refuse(format!(
+                        "service `{name}` shares a namespace or the volumes of `{owner}`, which is not deployed; deploy both"
+                    ));
+                }
+                Some(other) if service.is_global() && !other.is_global() => {
+                    return refuse(format!(
+                        "service `{name}` runs on every node, so `{owner}` needs `mode: global` too"
+                    ));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    // It would get all that the new version of its owner has, whoever has deployed it.
+    let changes = |name: &&str| {
+        let pair = in_files(name).zip(view.services().named(name));
+        pair.is_some_and(|(wanted, known)| !matches_spec(view, known, wanted))
+    };
+    for orphan in orphans {
+        if let Some(owner) = orphan.spec.task.owners().find(changes) {
+            return refuse(format!(
+                "service `{}` has left the files, but still shares a namespace or the volumes of `{owner}`; add --remove-orphans, or --prune to `stack up`",
+                orphan.spec.name
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn judge(

@@ -12,8 +12,8 @@ use store::{Change, Transaction, View};
 
 use super::validate::{check_name, check_names, check_no_project, check_ports};
 use super::{
-    ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history,
-    objects, outcome, records, selection, waves,
+    ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history, hooks,
+    node_bound, objects, outcome, records, selection, waves,
 };
 use crate::plan::Ids;
 use crate::release::{Refusal, is_skipped, no_snapshot_warning};
@@ -69,6 +69,8 @@ pub(super) fn run(
     check_name(view, &spec.name)?;
     let mut spec = labelled(spec);
     selection::complete(view, &mut spec);
+    hooks::select(&mut spec);
+    let warnings = node_bound::keep_on_nodes(view, &mut spec);
     check_names(&spec)?;
     check_ports(&spec)?;
 
@@ -91,7 +93,7 @@ pub(super) fn run(
         changes: Vec::new(),
         planned: Vec::new(),
         summaries: Vec::new(),
-        warnings: Vec::new(),
+        warnings,
         renewals: 0,
         generations: BTreeMap::new(),
         now,
@@ -113,6 +115,7 @@ pub(super) fn run(
         .map(Arc::as_ref)
         .filter(is_orphan)
         .collect();
+    dependencies::check_owners(view, &spec, &orphans)?;
     data::check_orphans(view, &spec.services, orphans.iter().copied())
         .and_then(|()| data::check_renamed(view, &spec, &orphans))
         .map_err(|why| StackError::Service(why.to_string()))?;
@@ -382,6 +385,7 @@ fn deploy_service(
     let service_id = known.map_or("", |known| known.id.as_str());
     let obstacle = feasible::obstacle(ahead, service_id, requested);
     let mut spec = requested.clone();
+    hooks::run_with_service(ahead, stack, &mut spec);
     if let (Some(why), true) = (&obstacle, stack.allow_dip) {
         for config in [&mut spec.update, &mut spec.rollback].into_iter().flatten() {
             if config.order() == UpdateOrder::StartFirst {
@@ -487,9 +491,9 @@ fn no_longer_named(
         Origin::Kept { later, .. } => later.contains(name),
     };
     view.deployed_services_of(stack_id)
-        .map(|service| &service.spec.name)
-        .filter(|name| !named.contains(name.as_str()) && goes(name))
-        .cloned()
+        .filter(|service| !named.contains(service.spec.name.as_str()))
+        .filter(|service| goes(&service.spec.name) || hooks::is_dropped(service, spec))
+        .map(|service| service.spec.name.clone())
         .collect()
 }
 

@@ -24,10 +24,7 @@ async fn network(place: &mut Place, name: &str) {
 
 fn on(name: &str, replicas: u64, network: &str) -> ServiceSpec {
     let mut spec = spec(name, replicas);
-    spec.task.networks.push(NetworkAttachment {
-        network: network.to_owned(),
-        aliases: Vec::new(),
-    });
+    spec.task.networks.push(NetworkAttachment::new(network));
     spec.update = Some(UpdateConfig {
         parallelism: 1,
         order: UpdateOrder::StartFirst.into(),

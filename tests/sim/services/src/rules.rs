@@ -115,6 +115,7 @@ impl Rules {
         let told_to_run = desired == TaskState::Running && wanted < TaskState::Running;
         if told_to_run {
             may_start(view, task)?;
+            has_its_owners(view, task)?;
         }
         if matches!(state, TaskState::Starting | TaskState::Running) && desired < TaskState::Running
         {
@@ -124,6 +125,27 @@ impl Rules {
         }
         Ok(told_to_run)
     }
+}
+
+/// A task that shares a namespace or volumes only starts on the node of its owners, and after them.
+fn has_its_owners(view: &View, task: &Task) -> Result<(), Violation> {
+    let Some(revision) = view.revision(&task.service_id, task.revision) else {
+        return Ok(());
+    };
+
+    for name in revision.task.owners() {
+        let owner = task.owners.get(name).and_then(|id| view.tasks().get(id));
+        let is_there = |owner: &Arc<Task>| {
+            owner.node_id == task.node_id && owner.status.state() >= TaskState::Starting
+        };
+        if !owner.is_some_and(is_there) {
+            return Err(Violation::new(format!(
+                "task {} is told to start without a task of {name} on its node",
+                task.id
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// A working task is only stopped when no node sends requests to it any more, as far as the leader

@@ -3,7 +3,7 @@
 use model::{
     Dependency, DependencyCondition, Global, GlobalJob, HealthCheck, MountKind, MountSpec,
     NetworkAttachment, PortSpec, PublishMode, Replicated, ReplicatedJob, RestartCondition,
-    ServiceMode, ServiceSpec, StackSpec, UpdateConfig, UpdateOrder,
+    ServiceMode, ServiceSpec, Share, ShareKind, StackSpec, UpdateConfig, UpdateOrder,
 };
 
 /// A service of so many replicas.
@@ -77,6 +77,16 @@ pub fn after(mut spec: ServiceSpec, service: &str, condition: DependencyConditio
     spec
 }
 
+/// Lets a service share a namespace or the volumes of another one, which it then depends on.
+pub fn sharing(mut spec: ServiceSpec, kind: ShareKind, owner: &str) -> ServiceSpec {
+    spec.task.shares.push(Share {
+        kind: kind.into(),
+        owner: owner.to_owned(),
+        ..Share::default()
+    });
+    after(spec, owner, DependencyCondition::Started)
+}
+
 /// Adds a constraint such as `node.labels.disk == ssd` to a service.
 pub fn where_(mut spec: ServiceSpec, constraint: &str) -> ServiceSpec {
     spec.task.placement.constraints.push(constraint.to_owned());
@@ -108,10 +118,7 @@ pub fn on_host_port(mut spec: ServiceSpec, published: u32) -> ServiceSpec {
 
 /// Attached to a network of the cluster.
 pub fn attached(mut spec: ServiceSpec, network: &str) -> ServiceSpec {
-    spec.task.networks.push(NetworkAttachment {
-        network: network.to_owned(),
-        aliases: Vec::new(),
-    });
+    spec.task.networks.push(NetworkAttachment::new(network));
     spec
 }
 

@@ -26,7 +26,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
         as_sent: mode, prefer_local, balance_evenly, drain_ms;
     }
     keep! { TaskSpec.task;
-        value: one_off;
+        value: one_off, node_networks, shares, pre_start, post_start, pre_stop, naming;
         items: networks;
         as_sent: container, placement, resources, restart, force;
     }
@@ -36,7 +36,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
     }
     keep! { ContainerSpec.task.container;
         value: entrypoint, command, domainname, privileged, oom_score_adj, pull, shm_bytes, devices,
-            pid, ipc, cgroup_parent, cpu_shares;
+            pid, ipc, cgroup_parent, cpu_shares, options;
         items: mounts, secrets, configs, ulimits, extra_hosts;
         security_options: security_opt;
         as_sent: image, env, hostname, labels, dir, user, groups, stop_grace_ms, stop_signal, tty,

@@ -45,7 +45,7 @@ pub(super) fn read(mount: docker::Mount) -> Result<MountSpec> {
     Ok(MountSpec {
         directory_volume: None,
         files: None,
-        image_subpath: mount.image_options.and_then(|image| some(image.subpath?)),
+        part: mount.image_options.and_then(|image| some(image.subpath?)),
         external: false,
         kind: kind.into(),
         source: mount.source.unwrap_or_default(),
@@ -100,7 +100,7 @@ pub(super) fn show(mount: &MountSpec) -> docker::Mount {
             options: some(mount.tmpfs_options.iter().map(split).collect()),
         }),
         image_options: some(docker::MountImageOptions {
-            subpath: mount.image_subpath.clone(),
+            subpath: mount.part.clone(),
         }),
         ..docker::Mount::default()
     }

@@ -50,7 +50,8 @@ pub(super) fn read(task: docker::TaskSpec, names: &Names) -> Result<TaskSpec> {
             .map(|network| read_network(network, names))
             .collect::<Result<_>>()?,
         force: task.force_update.unwrap_or_default(),
-        one_off: None,
+        // Swarm has none of the other settings.
+        ..TaskSpec::default()
     })
 }
 
@@ -227,6 +228,7 @@ fn read_network(
             .network(&target)
             .map_or(target, |known| known.spec.name.clone()),
         aliases: network.aliases.unwrap_or_default(),
+        ..NetworkAttachment::default()
     })
 }
 

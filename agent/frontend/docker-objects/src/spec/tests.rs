@@ -117,6 +117,7 @@ fn ours() -> ServiceSpec {
     spec.task.networks.push(NetworkAttachment {
         network: "n1".to_owned(),
         aliases: Vec::new(),
+        ..Default::default()
     });
     spec.task.placement.preferences.push(SpreadPreference {
         over: "node.labels.zone".to_owned(),

@@ -159,7 +159,7 @@ fn process(
     };
     let mut process = Process::default();
     process.set_terminal(Some(config.tty));
-    process.set_user(oci::user(identity));
+    process.set_user(oci::user(identity, record.spec.container.umask));
     process.set_args(Some(requested.command.clone()));
     process.set_env(Some(oci::env(&config, &hostname, &identity.home)));
     process.set_cwd(config.workdir);

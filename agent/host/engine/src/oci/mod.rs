@@ -124,7 +124,7 @@ fn process(input: &Input<'_>) -> Result<Process> {
     let mut process = Process::default();
     process.set_terminal(Some(config.tty));
     process.set_console_size(console_size(input.console.filter(|_| config.tty))?);
-    process.set_user(user(input.identity));
+    process.set_user(user(input.identity, spec.container.umask));
     let mut args = config.args();
     if spec.container.init {
         args.splice(0..0, [mounts::INIT.to_owned(), "init".to_owned()]);
@@ -161,8 +161,9 @@ pub(crate) fn env(config: &ProcessConfig, hostname: &str, home: &str) -> Vec<Str
 }
 
 /// A user in the OCI form.
-pub(crate) fn user(identity: &Identity) -> User {
+pub(crate) fn user(identity: &Identity, umask: Option<u32>) -> User {
     let mut user = User::default();
+    user.set_umask(umask);
     user.set_uid(identity.uid);
     user.set_gid(identity.gid);
     user.set_additional_gids(Some(identity.groups.clone()));

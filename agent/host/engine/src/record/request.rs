@@ -47,6 +47,14 @@ pub struct RunSpec {
     pub write_access: BTreeMap<String, WriteAccess>,
     /// Files with labels; those of `container` take precedence.
     pub label_files: Vec<PathBuf>,
+    /// Labels that clients see, like those of the image. They don't count as
+    /// [its own](crate::Container::own_label), so a task with Docker Compose's labels belongs to no
+    /// project.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub shown_labels: BTreeMap<String, String>,
+    /// The containers that a project runs to their end before it starts this one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pre_start: Vec<RunSpec>,
     /// Removed when it ends.
     pub remove: bool,
     /// When it is started again after an exit or a boot.

@@ -13,9 +13,9 @@ use crate::record::{MountKind, Record, exit_file, orphan, records, running};
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume::{self, Volumes};
-use crate::{COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, STACK_LABEL, TASK_LABEL};
-
-const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
+use crate::{
+    COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL, SERVICE_NAME_LABEL, STACK_LABEL, TASK_LABEL,
+};
 
 /// The permission for a container to start with its volumes.
 #[derive(Debug, Default)]

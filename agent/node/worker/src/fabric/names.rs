@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use fabric::Overlay;
-use model::{EndpointMode, EndpointState, Network, ServiceEndpoints, ServiceNetwork};
+use model::{Endpoint, EndpointMode, EndpointState, Network, ServiceEndpoints, ServiceNetwork};
 use network::resolver::{NetworkNames, SharedNames};
 
 use super::{AssignedState, is_ipv6};
@@ -13,7 +13,8 @@ use super::{AssignedState, is_ipv6};
 const TASKS: &str = "tasks.";
 
 impl AssignedState {
-    /// The host names of the tasks on a network. They count only if no service has the same name.
+    /// The host names and container names of the tasks on a network. They count only if no service
+    /// has the same name.
     fn hostnames(&self, network_id: &str) -> impl Iterator<Item = (String, Ipv4Addr)> {
         let is_named =
             move |on: &ServiceNetwork| on.network_id == network_id && !on.names.is_empty();
@@ -21,28 +22,27 @@ impl AssignedState {
             .endpoints
             .values()
             .filter(move |service| service.networks.iter().any(is_named));
-        services
-            .flat_map(|service| {
-                let ready = service
-                    .endpoints
-                    .iter()
-                    .filter(|task| task.state() == EndpointState::Ready);
-                let taken: BTreeSet<_> = ready.clone().map(|task| &task.hostname).collect();
-                ready.chain(
-                    service
-                        .starting
-                        .iter()
-                        .filter(move |task| !taken.contains(&task.hostname)),
-                )
-            })
-            .filter(|task| !task.hostname.is_empty())
-            .filter_map(move |task| {
-                let on = task
-                    .addresses
-                    .iter()
-                    .find(|on| on.network_id == network_id)?;
-                Some((task.hostname.to_ascii_lowercase(), on.address.parse().ok()?))
-            })
+        let names = move |task: &Endpoint| {
+            let on = task.addresses.iter().find(|on| on.network_id == network_id);
+            let address = on.and_then(|on| on.address.parse::<Ipv4Addr>().ok());
+            let names = [&task.hostname, &task.container_name].into_iter();
+            names
+                .filter(|name| !name.is_empty())
+                .filter_map(|name| Some((name.to_ascii_lowercase(), address?)))
+                .collect::<Vec<_>>()
+        };
+
+        services.flat_map(move |service| {
+            let tasks = service.endpoints.iter();
+            let ready = tasks.filter(|task| task.state() == EndpointState::Ready);
+            let mut found: Vec<_> = ready.flat_map(names).collect();
+
+            // A task that is starting doesn't take a name from one that is ready.
+            let taken: BTreeSet<String> = found.iter().map(|(name, _)| name.clone()).collect();
+            let starting = service.starting.iter().flat_map(names);
+            found.extend(starting.filter(|(name, _)| !taken.contains(name)));
+            found
+        })
     }
 
     /// The names on the networks that are here.

@@ -46,6 +46,7 @@ fn endpoint(task: &str, node: &str, address: &str, state: EndpointState) -> Endp
     };
     Endpoint {
         hostname: String::new(),
+        container_name: String::new(),
         task_id: task.to_owned(),
         name: format!("web.{task}"),
         node_id: node.to_owned(),

@@ -7,7 +7,7 @@ use engine::TASK_LABEL;
 use spec::network::NetworkAttach;
 
 use super::observe::observed;
-use super::run_spec::{SERVICE_ID_LABEL, run_spec, with_template_values};
+use super::run_spec::{SERVICE_ID_LABEL, compose_labels, run_spec, with_template_values};
 use super::{Inner, data};
 use crate::assigned_task::AssignedTask;
 use crate::executor::Container;
@@ -63,9 +63,18 @@ impl Inner {
         Ok(container)
     }
 
-    /// Finds a task's existing container by its unique name.
+    /// Returns the ID of a task's container, if it was made or found.
+    fn container_of(&self, task: &str) -> Option<String> {
+        let tasks = self.tasks();
+        let (container, _) = tasks.iter().find(|(_, id)| *id == task)?;
+        Some(container.clone())
+    }
+
+    /// Finds a task's existing container.
     pub(super) fn known(&self, assigned: &AssignedTask) -> Result<Option<Container>, Failure> {
-        let found = absent(self.engine.containers().get(&assigned.container_name()))?;
+        let container = self.container_of(&assigned.task.id);
+        let container = container.unwrap_or_else(|| assigned.container_name());
+        let found = absent(self.engine.containers().get(&container))?;
         let own = found.filter(|found| {
             found.record.spec.container.labels.get(TASK_LABEL) == Some(&assigned.task.id)
         });
@@ -89,6 +98,7 @@ impl Inner {
                 _ => None,
             });
             self.networks.note(task, names);
+            self.names.note(&found);
             let found = self.settled(observed(&found))?;
             self.tasks().insert(found.id.clone(), task.clone());
             result.insert(task.clone(), found);
@@ -106,18 +116,33 @@ impl Inner {
         self.networks.ensure(&self.engine, assigned)?;
         let files = self.files.write(assigned)?;
         let node = self.node.0();
-        let mut spec = run_spec(assigned, &node, &files)?;
+
+        let mut owners = BTreeMap::new();
+        for (service, task) in &assigned.task.owners {
+            let container = self
+                .container_of(task)
+                .ok_or_else(|| Failure::Invalid(format!("the container of {service} is gone")))?;
+            owners.insert(service.clone(), container);
+        }
+
+        let mut spec = run_spec(assigned, &node, &files, &owners)?;
+        if assigned.revision.task.naming.is_some() {
+            let image_id = self.engine.images().id_of(&spec.container.image)?;
+            spec.shown_labels = compose_labels(assigned, &image_id.unwrap_or_default());
+        }
         spec.lease_file = assigned
             .needs_lease()
             .then(|| self.volumes.lease_file(&assigned.task.id));
         let image = &spec.container.image;
         let mounts = &mut spec.container.mounts;
         if data::keeps_anonymous_volumes(assigned) {
-            data::name_anonymous_volumes(
-                mounts,
-                self.engine.images().declared_volumes(image)?,
-                assigned,
-            );
+            // The volumes of another container take the place of those that the image declares.
+            let mut of_image = self.engine.images().declared_volumes(image)?;
+            for from in &spec.volumes_from {
+                let theirs = self.engine.containers().get(&from.container)?.record.mounts;
+                of_image.retain(|target| theirs.iter().all(|mount| mount.target != *target));
+            }
+            data::name_anonymous_volumes(mounts, of_image, assigned);
         }
         with_template_values(assigned, &node, |values| {
             data::require_existing(&self.engine, mounts, assigned, values)
@@ -129,6 +154,6 @@ impl Inner {
         for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
             self.engine.volumes().ensure_for_directory(name, &volume)?;
         }
-        Ok(observed(&self.engine.containers().create(&spec)?))
+        Ok(observed(&self.names.create(&self.engine, &spec)?))
     }
 }

@@ -15,9 +15,10 @@ use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
 
 /// Whether the tasks of a slot share their anonymous volumes. Each run of a job, and each task of a
-/// stateless service, gets new ones.
+/// stateless service, gets new ones. A `pre_start` hook has those of its service.
 pub(super) fn keeps_anonymous_volumes(assigned: &AssignedTask) -> bool {
-    assigned.task.job_iteration == 0 && !assigned.revision.task.placement.stateless
+    let spec = &assigned.revision.task;
+    (assigned.task.job_iteration == 0 || spec.pre_start.is_some()) && !spec.placement.stateless
 }
 
 /// Gives the anonymous volumes of a task the names that its slot uses. `of_image` has the paths at
@@ -42,6 +43,9 @@ pub(super) fn name_anonymous_volumes(
             });
         }
     }
+
+    let hook = assigned.revision.task.pre_start.as_ref();
+    let service = hook.map_or(&assigned.revision.service_name, |hook| &hook.service);
     for mount in mounts.iter_mut().filter(|mount| !mount.read_only) {
         if let MountSource::Volume {
             name: name @ None,
@@ -51,11 +55,7 @@ pub(super) fn name_anonymous_volumes(
             && made.options.is_empty()
         {
             let target = mount.target.display().to_string();
-            *name = Some(anonymous_volume(
-                &assigned.revision.service_name,
-                assigned.task.slot,
-                &target,
-            ));
+            *name = Some(anonymous_volume(service, assigned.task.slot, &target));
             made.labels.insert(TARGET_LABEL.to_owned(), target);
             if let Some(stack) = assigned.revision.task.container.labels.get(STACK_LABEL) {
                 made.labels.insert(STACK_LABEL.to_owned(), stack.clone());

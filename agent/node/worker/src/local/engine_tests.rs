@@ -133,10 +133,7 @@ fn ordinary(image: &str, revision: &mut Revision) {
         })
         .collect();
     container.init = true;
-    revision.task.networks = vec![NetworkAttachment {
-        network: "none".to_owned(),
-        aliases: Vec::new(),
-    }];
+    revision.task.networks = vec![NetworkAttachment::new("none")];
 }
 
 struct Bench {

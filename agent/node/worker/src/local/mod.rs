@@ -11,6 +11,7 @@ mod health;
 mod host_network;
 mod logs;
 mod memory_files;
+mod names;
 mod network_changes;
 mod networks;
 mod node_info;
@@ -20,6 +21,7 @@ mod programmer;
 mod programmer_tests;
 mod project_files;
 mod proxy;
+mod proxy_report;
 pub(crate) mod pull;
 mod reservations;
 mod run_spec;
@@ -59,6 +61,7 @@ use crate::step::Observed;
 use crate::turns::{Party, Turns};
 use crate::volumes::Volumes;
 use memory_files::MemoryFiles;
+use names::{Names, Transition};
 use network_changes::NetworkChanges;
 use networks::Networks;
 use node_info::NodeInfoSource;
@@ -92,6 +95,7 @@ struct Inner {
     copies: FileCopies,
     writable_files: WritableFiles,
     streams: WaitingStreams,
+    names: Names,
     networks: Networks,
     pulls: Arc<Pulls>,
     volumes: Arc<Volumes>,
@@ -162,32 +166,12 @@ impl EngineExecutor {
             copies: FileCopies::at(copies),
             writable_files: WritableFiles::default(),
             streams: WaitingStreams::default(),
+            names: Names::default(),
             networks: Networks::default(),
             health_files: SharedWatcher::default(),
             turns: Turns::new(AT_ONCE),
             programming: Semaphore::new(AT_ONCE),
         })))
-    }
-
-    /// Reports the proxy's problems, usually a port that another process holds. The proxy's own
-    /// ports are opened in other firewalls.
-    async fn report_proxy(
-        &self,
-        programmed: &mut NetworkReport,
-        unserved: Vec<ingress::Problem>,
-    ) -> Result<(), Failure> {
-        let services = self.0.proxy.ports().await;
-        let ports: BTreeSet<u16> = services.keys().copied().collect();
-        let all_served = unserved.is_empty();
-        let look =
-            move |programmer: &NetworkProgrammer| programmer.open_for_proxy(ports, all_served);
-        let holders = self
-            .with_programmer("opening ports of the proxy", look)
-            .await?;
-        programmed.ports_taken += holders.len() as u64;
-        let problems = proxy::problems(unserved, &services, &holders);
-        programmed.problems.extend(problems);
-        Ok(())
     }
 
     /// The process of a container, and where its health is written. None when there is no process.
@@ -304,6 +288,7 @@ impl Executor for EngineExecutor {
             inner.stopping().remove(&id);
             // They are gone after a reboot.
             inner.files.write(&assigned)?;
+            inner.names.update(&inner.engine, &id, Transition::Starts);
             let guards = inner.writable_files.update(&inner.engine, &assigned)?;
             let started = inner
                 .engine
@@ -396,6 +381,9 @@ impl Executor for EngineExecutor {
             if let Some(container) = container {
                 logs::archive(&inner.engine, &container);
                 absent(inner.engine.containers().remove(&container, true, true))?;
+                inner
+                    .names
+                    .update(&inner.engine, &container, Transition::Removed);
                 inner.tasks().remove(&container);
                 inner.stopping().remove(&container);
             }
@@ -531,8 +519,13 @@ impl Executor for EngineExecutor {
     }
 
     async fn resync(&self) -> Result<NetworkReport, Failure> {
+        let inner = self.0.clone();
+        let resync = move |programmer: &NetworkProgrammer| {
+            inner.names.retry(&inner.engine);
+            programmer.resync()
+        };
         let mut programmed = self
-            .with_programmer("looking after the network", NetworkProgrammer::resync)
+            .with_programmer("looking after the network", resync)
             .await?;
         let unserved = self.0.proxy.resync().await?;
         self.report_proxy(&mut programmed, unserved).await?;

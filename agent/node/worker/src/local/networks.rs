@@ -4,14 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use engine::{Driver, Engine, ErrorKind, OverlaySpec};
-use model::Network;
+use engine::{Driver, Engine, ErrorKind, NetworkSpec, OverlaySpec};
+use model::{Network, NodeNetwork};
 
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
 
 /// Marks a network that is one of the cluster's, and says which.
 pub(super) const NETWORK_LABEL: &str = engine::CLUSTER_NETWORK_LABEL;
+/// Marks a macvlan or ipvlan network that was created for tasks. Its value has the settings.
+const SETTINGS_LABEL: &str = "mini.network.settings";
 /// Options that set the MTU.
 const OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
 
@@ -56,6 +58,13 @@ impl Networks {
         for network in &assigned.networks {
             ensure(engine, network, &assigned.task.node_id)?;
             users.add(&network.spec.name, &assigned.task.id);
+        }
+        for of_node in &assigned.revision.task.node_networks {
+            let name = &of_node.attachment.network;
+            if let Some(network) = &of_node.network {
+                ensure_on_node(engine, name, network)?;
+            }
+            users.add(name, &assigned.task.id);
         }
         Ok(())
     }
@@ -105,7 +114,7 @@ impl Networks {
     pub(super) fn sweep(&self, engine: &Engine) -> Result<(), Failure> {
         let users = self.users();
         for network in engine.networks().list()? {
-            if network.driver == Driver::Overlay && !users.need(&network.name) {
+            if is_for_tasks(&network) && !users.need(&network.name) {
                 remove(engine, &network.name)?;
             }
         }
@@ -134,6 +143,48 @@ fn ensure(engine: &Engine, network: &Network, node_id: &str) -> Result<(), Failu
     }
     engine.networks().put_overlay(&spec)?;
     Ok(())
+}
+
+/// Creates a network that only this node has, or creates it again if its settings have changed.
+fn ensure_on_node(engine: &Engine, name: &str, network: &NodeNetwork) -> Result<(), Failure> {
+    let (driver, subnets) = network.parse().map_err(engine::Error::from)?;
+    let settings = serde_json::json!([driver.to_string(), subnets, network.options]).to_string();
+
+    match find(engine, name)? {
+        Some(known) if known.labels.get(SETTINGS_LABEL) == Some(&settings) => return Ok(()),
+        Some(known) if !is_for_tasks(&known) => {
+            return Err(Failure::Invalid(format!(
+                "this node has a network {name} already; remove it, or declare it as `external`"
+            )));
+        }
+        Some(_) => match engine.networks().remove(name) {
+            Err(error) if error.kind() == ErrorKind::Conflict => {
+                return Err(Failure::Invalid(format!(
+                    "network {name} has other settings, and tasks still use it; run `minictl down` first, or give it another name"
+                )));
+            }
+            removed => removed?,
+        },
+        None => {}
+    }
+
+    let mut labels = network.labels.clone();
+    labels.insert(SETTINGS_LABEL.to_owned(), settings);
+    engine.networks().create(&NetworkSpec {
+        name: name.to_owned(),
+        driver,
+        subnets,
+        ipv6: network.ipv6,
+        internal: network.internal,
+        labels,
+        options: network.options.clone(),
+    })?;
+    Ok(())
+}
+
+/// Whether the worker has created a network, and so has to remove it.
+fn is_for_tasks(network: &engine::Network) -> bool {
+    network.driver == Driver::Overlay || network.labels.contains_key(SETTINGS_LABEL)
 }
 
 /// The network as this node has it.
@@ -193,7 +244,7 @@ fn find(engine: &Engine, name: &str) -> Result<Option<engine::Network>, Failure>
 
 fn remove(engine: &Engine, name: &str) -> Result<(), Failure> {
     match find(engine, name)? {
-        Some(network) if network.driver == Driver::Overlay => {}
+        Some(network) if is_for_tasks(&network) => {}
         _ => return Ok(()),
     }
     match engine.networks().remove(name) {

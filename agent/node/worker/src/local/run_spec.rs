@@ -8,12 +8,11 @@ use engine::{
 use jiff::Timestamp;
 use model::template::TemplateValues;
 use model::{
-    ContainerSpec, MountedFile, NetworkAttachment, PortProtocol, PublishMode, STACK_LABEL,
+    ContainerSpec, Dependency, MountedFile, PortProtocol, PublishMode, Share, TaskSpec, short_name,
 };
-use spec::ParseError;
-use spec::mode::PullPolicy;
+use service_container::{ComposeLabels, Role};
 use spec::mount::MountSpec;
-use spec::network::{NetworkAttach, NetworkEndpoint};
+use spec::network::{DEFAULT_NETWORK, NetworkAttach};
 use spec::port::{PortSpec, Protocol};
 use spec::writer::WriteAccess;
 
@@ -24,39 +23,81 @@ use crate::failure::Failure;
 
 pub(super) const SERVICE_ID_LABEL: &str = "mini.service.id";
 /// Its value is `<service>.<slot>.<task id>`.
-pub(super) const TASK_NAME_LABEL: &str = "com.docker.swarm.task.name";
+pub(super) const TASK_NAME_LABEL: &str = "mini.task.name";
+/// The name that Docker Compose would give the container. It has it while no other does.
+pub(super) const COMPOSE_NAME_LABEL: &str = "mini.task.container-name";
 
-/// What the engine needs to create the container of a task.
+/// What the engine needs to create the container of a task. `containers` has the containers of its
+/// [owners](model::Task::owners), by the names of their services.
 pub(super) fn run_spec(
     assigned: &AssignedTask,
     node: &NodeInfo,
     files: &[MemoryFile],
+    containers: &BTreeMap<String, String>,
 ) -> Result<RunSpec, Failure> {
     let revision = &assigned.revision;
     let name = assigned.container_name();
+
     let fill = |values: &TemplateValues<'_>| filled_in(&revision.task.container, values);
-    let mut container = with_template_values(assigned, node, fill)?
-        .config(&revision.task.resources)
+    let task = TaskSpec {
+        container: with_template_values(assigned, node, fill)?,
+        ..revision.task.clone()
+    };
+    let container_of = |share: &Share| {
+        let of_service = share.service().and_then(|service| containers.get(service));
+        of_service.unwrap_or(&share.owner).clone()
+    };
+    let mut spec = service_container::run_spec(&task, container_of)
         .map_err(|why| Failure::Invalid(why.to_string()))?;
-    container.labels.extend(labels(assigned, node, &name));
-    container.mounts.extend(files.iter().map(memory_file));
+
+    spec.container.labels.extend(labels(assigned, node, &name));
+    spec.container.mounts.extend(files.iter().map(memory_file));
+    name_networks(assigned, &mut spec.networks)?;
+
     Ok(RunSpec {
-        container,
         write_access: with_template_values(assigned, node, |values| {
             write_access(assigned, values)
         })?,
-        // It is pulled before, with the credentials of the service.
-        pull: PullPolicy::Never,
         name: Some(name),
-        networks: networks(assigned)?,
         of_cluster: true,
         release: Some(Release {
             version: revision.version(),
             time: Timestamp::from(revision.meta.created_at),
         }),
         ports: ports(assigned)?,
-        ..RunSpec::default()
+        ..spec
     })
+}
+
+/// Returns the labels that Docker Compose would give the container; none if it has Swarm's.
+pub(super) fn compose_labels(assigned: &AssignedTask, image_id: &str) -> BTreeMap<String, String> {
+    let spec = &assigned.revision.task;
+    let Some((naming, (stack, service))) = spec.naming.as_ref().zip(assigned.names_in_stack())
+    else {
+        return BTreeMap::new();
+    };
+
+    let (service, role) = match &spec.one_off {
+        Some(one_off) => (short_name(stack, &one_off.service), Role::OneOff),
+        None => (service, Role::Replica(assigned.task.slot.max(1))),
+    };
+    // A node only knows the names of the dependencies.
+    let dependency = |service: &String| Dependency {
+        service: service.clone(),
+        ..Dependency::default()
+    };
+    let dependencies: Vec<_> = assigned.task.dependencies.iter().map(dependency).collect();
+
+    let labels = ComposeLabels {
+        application: stack,
+        service,
+        role,
+        origin: &naming.origin,
+        dependencies: &dependencies,
+        image_id,
+        hash: &assigned.revision.id,
+    };
+    labels.to_map()
 }
 
 /// Returns what a task's streams are connected to at its start.
@@ -134,54 +175,64 @@ fn memory_file(file: &MemoryFile) -> MountSpec {
 fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<String, String> {
     let task = &assigned.task;
     let service = &assigned.revision.service_name;
-    let labels: [(&str, &str); 10] = [
-        (TASK_LABEL, &task.id),
+    let mut labels = vec![
+        (TASK_LABEL, task.id.as_str()),
+        (TASK_NAME_LABEL, name),
         (SERVICE_ID_LABEL, &task.service_id),
         (SERVICE_NAME_LABEL, service),
         ("mini.node.id", &node.id),
-        ("com.docker.swarm.task", ""),
-        ("com.docker.swarm.task.id", &task.id),
-        (TASK_NAME_LABEL, name),
-        ("com.docker.swarm.service.id", &task.service_id),
-        ("com.docker.swarm.service.name", service),
-        ("com.docker.swarm.node.id", &node.id),
     ];
-    let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
-    let restart = task.is_restart.then_some((RESTART_LABEL, "true"));
-    let mut labels: BTreeMap<_, _> = labels.into_iter().chain(restart).map(owned).collect();
+    labels.extend(task.is_restart.then_some((RESTART_LABEL, "true")));
 
+    let compose_name = assigned.compose_name();
+    match &compose_name {
+        Some(compose_name) => labels.push((COMPOSE_NAME_LABEL, compose_name)),
+        None => labels.extend([
+            ("com.docker.swarm.task", ""),
+            ("com.docker.swarm.task.id", &task.id),
+            ("com.docker.swarm.task.name", name),
+            ("com.docker.swarm.service.id", &task.service_id),
+            ("com.docker.swarm.service.name", service),
+            ("com.docker.swarm.node.id", &node.id),
+        ]),
+    }
+
+    let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+    let mut labels: BTreeMap<_, _> = labels.into_iter().map(owned).collect();
     if !task.dependencies.is_empty() {
         labels.insert(DEPENDENCIES_LABEL.to_owned(), task.dependencies.join(","));
     }
     labels
 }
 
-fn networks(assigned: &AssignedTask) -> Result<Vec<NetworkAttach>, Failure> {
-    let attachments = assigned.revision.task.networks.iter();
-    attachments
-        .map(|attachment| match attachment.network.as_str() {
-            of_node @ ("host" | "none" | "bridge" | "default") => of_node
-                .parse()
-                .map_err(|error: ParseError| Failure::Invalid(error.to_string())),
-            name => {
-                let network = assigned.network(name).ok_or_else(|| {
-                    Failure::Invalid(format!("network {name} was not sent to this node"))
-                })?;
-                Ok(NetworkAttach::Network(NetworkEndpoint {
-                    network: network.spec.name.clone(),
-                    aliases: aliases(assigned, attachment),
-                    ..NetworkEndpoint::default()
-                }))
-            }
-        })
-        .collect()
+/// Calls each network of the cluster by its name, and gives the task the names of its service there.
+fn name_networks(assigned: &AssignedTask, networks: &mut [NetworkAttach]) -> Result<(), Failure> {
+    let attachments = &assigned.revision.task.networks;
+    for attach in networks {
+        let NetworkAttach::Network(endpoint) = attach else {
+            continue;
+        };
+        let name = endpoint.network.as_str();
+        let attachment = attachments.iter().find(|on| on.network == name);
+        let Some(attachment) = attachment.filter(|_| name != DEFAULT_NETWORK) else {
+            continue;
+        };
+
+        let network = assigned
+            .network(name)
+            .ok_or_else(|| Failure::Invalid(format!("network {name} was not sent to this node")))?;
+        endpoint.network.clone_from(&network.spec.name);
+        endpoint.aliases = aliases(assigned, attachment);
+    }
+    Ok(())
 }
 
 /// The service's names: whole, within its stack, of its tasks; and those that it was given.
-fn aliases(assigned: &AssignedTask, attachment: &NetworkAttachment) -> Vec<String> {
+fn aliases(assigned: &AssignedTask, attachment: &model::NetworkAttachment) -> Vec<String> {
     let service = assigned.revision.service_name.as_str();
-    let stack = assigned.revision.task.container.labels.get(STACK_LABEL);
-    let short = stack.and_then(|stack| service.strip_prefix(stack.as_str())?.strip_prefix('_'));
+    let short = assigned.names_in_stack().map(|(_, short)| short);
+    let short = short.filter(|short| *short != service && !attachment.hides_service_name);
+
     let mut aliases = Vec::new();
     for name in [Some(service), short].into_iter().flatten() {
         aliases.extend([name.to_owned(), format!("tasks.{name}")]);

@@ -34,8 +34,13 @@ fn asked(change: &dyn Fn(&mut Revision)) -> Result<Value, String> {
         target: "/run/secrets/key".into(),
     }];
     let with_files = !assigned.revision.task.container.secrets.is_empty();
-    let spec = run_spec(&assigned, &node, if with_files { &files } else { &[] })
-        .map_err(|failure| failure.to_string())?;
+    let spec = run_spec(
+        &assigned,
+        &node,
+        if with_files { &files } else { &[] },
+        &Default::default(),
+    )
+    .map_err(|failure| failure.to_string())?;
     let spec = to_json(&spec);
     let usual = to_json(&RunSpec::default());
     let changed = spec.as_object().unwrap().iter();
@@ -82,7 +87,7 @@ fn a_container_is_named_and_labelled() {
         id: "node1".to_owned(),
         hostname: "alpha".to_owned(),
     };
-    let spec = run_spec(&assigned, &node, &[]).unwrap();
+    let spec = run_spec(&assigned, &node, &[], &Default::default()).unwrap();
     assert_eq!(spec.name.as_deref(), Some("web.1.t1"));
     assert_eq!(spec.container.command, ["sh", "-c", "true"]);
     let expected = [
@@ -222,6 +227,7 @@ fn networks_and_ports_are_joined() {
     let attach = |network: &str, aliases: &[&str]| NetworkAttachment {
         network: network.to_owned(),
         aliases: strings(aliases),
+        ..Default::default()
     };
     let stack = |revision: &mut Revision| {
         revision.service_name = "blog_web".to_owned();

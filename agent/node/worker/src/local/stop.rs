@@ -7,6 +7,7 @@ use engine::Status;
 use spec::stop::{GRACE_PERIOD, HandlerWatch, Program};
 use tokio::time::timeout;
 
+use super::names::Transition;
 use super::watch::Process;
 use super::{EngineExecutor, Inner};
 use crate::executor::{Container, Executor, GraceExtension};
@@ -36,6 +37,7 @@ impl EngineExecutor {
         let wait = move |inner: &Inner| {
             absent(inner.engine.containers().wait(&id))?;
             inner.forget_files(&id)?;
+            inner.names.update(&inner.engine, &id, Transition::Exited);
             inner.look(&id)
         };
         self.for_container(container, "waiting for a container", wait)
@@ -60,6 +62,7 @@ impl EngineExecutor {
                 handles_signal: inner.engine.containers().handles_stop_signal(&found),
             };
             inner.send_stop_signal(&found)?;
+            inner.names.update(&inner.engine, &id, Transition::Stops);
             if found.state.status == Status::Paused {
                 // A frozen process can't heed the signal.
                 ended_is_fine(inner.engine.containers().unpause(&id))?;

@@ -18,6 +18,8 @@ pub struct Desired {
     pub draining: bool,
     /// A port that it has to open before it counts as running.
     pub awaited_port: Option<u32>,
+    /// Whether it has `post_start` hooks that have not run yet. It only counts as started then.
+    pub awaits_hooks: bool,
 }
 
 /// The observed state of a task's container.
@@ -71,6 +73,8 @@ pub enum Action {
     Prepare,
     /// Start the container.
     Start,
+    /// Run its `post_start` hooks.
+    RunHooks,
     /// Stop it, and kill it after the grace period.
     Stop,
     /// Remove it and its resources.
@@ -169,6 +173,7 @@ fn onwards(wanted: Desired, next: &mut TaskStatus, observed: &Observed) {
         }
         (TaskState::Preparing, _) => become_state(next, TaskState::Ready, "ready to start"),
         (TaskState::Ready, Observed::Created) => {}
+        (TaskState::Ready, _) if wanted.awaits_hooks && observed.is_live() => {}
         (
             TaskState::Ready,
             Observed::Running(_) | Observed::CheckFailed { .. } | Observed::Exited { .. },
@@ -274,7 +279,11 @@ fn action(wanted: Desired, status: &TaskStatus, observed: &Observed) -> Option<A
     match observed {
         Observed::Running(_) | Observed::CheckFailed { .. } => {
             let unhealthy = status.health() == Health::Unhealthy;
-            (ends(wanted) || state.is_final() || unhealthy).then_some(Action::Stop)
+            if ends(wanted) || state.is_final() || unhealthy {
+                Some(Action::Stop)
+            } else {
+                (state == TaskState::Ready && wanted.awaits_hooks).then_some(Action::RunHooks)
+            }
         }
         _ if !wanted.assigned => Some(Action::Remove),
         Observed::Missing => (state == TaskState::Preparing).then_some(Action::Prepare),

@@ -10,24 +10,28 @@ const RUN: Desired = Desired {
     assigned: true,
     draining: false,
     awaited_port: None,
+    awaits_hooks: false,
 };
 const HOLD: Desired = Desired {
     desired: Ready,
     assigned: true,
     draining: false,
     awaited_port: None,
+    awaits_hooks: false,
 };
 const END: Desired = Desired {
     desired: Shutdown,
     assigned: true,
     draining: false,
     awaited_port: None,
+    awaits_hooks: false,
 };
 const GONE: Desired = Desired {
     desired: Running,
     assigned: false,
     draining: false,
     awaited_port: None,
+    awaits_hooks: false,
 };
 
 fn at(state: TaskState) -> TaskStatus {
@@ -337,6 +341,7 @@ proptest! {
         for (desired, assigned, observed) in events {
             let wanted = Desired {
 awaited_port: None,
+awaits_hooks: false,
                 desired,
                 assigned,
                 draining: false,
@@ -356,6 +361,7 @@ awaited_port: None,
                         match action {
                             Action::Prepare => prop_assert!(assigned && observed == Observed::Missing && status.state() == Preparing),
                             Action::Start => prop_assert!(assigned && observed == Observed::Created && desired == Running && status.state() == Ready),
+                            Action::RunHooks => prop_assert!(wanted.awaits_hooks && observed.is_live() && !status.routable),
                             Action::Stop => prop_assert!(observed.is_live() && !status.routable),
                             Action::Remove => prop_assert!(!assigned && !observed.is_live()),
                         }

@@ -78,6 +78,7 @@ volumes:
     let attached = |network: &str, aliases: &[&str]| NetworkAttachment {
         network: network.to_owned(),
         aliases: aliases.iter().map(|alias| (*alias).to_owned()).collect(),
+        ..Default::default()
     };
     assert_eq!(
         web.task.networks,

@@ -111,6 +111,21 @@ impl Uploads {
             as_written: &project.bind_sources,
             caller,
         };
+        for hook in project
+            .services
+            .iter()
+            .flat_map(|service| &service.host.pre_start)
+        {
+            for mount in &hook.spec.task.container.mounts {
+                if mount.kind() == model::MountKind::Bind && sources.sent(&mount.source)?.is_some()
+                {
+                    caller.require_same_machine(
+                        &format!("the relative bind mount of a hook of service {}", hook.name),
+                        "mount it in the service, whose mounts the hook gets too",
+                    )?;
+                }
+            }
+        }
         for volume in &project.volumes {
             if let Some(device) = volume.spec.options.host_directory()
                 && sources.sent(device)?.is_some()

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use compose::{Hook, Owner, Project, Service, WatchAction, WatchRule};
+use compose::{Project, Service, WatchAction, WatchRule};
 use engine::{Container, CopyOptions, Engine};
 use jiff::Timestamp;
+use model::Hook;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use project::{Event, Runner, Selection, UpOptions, is_active};
 use remote::Caller;
@@ -240,12 +241,11 @@ impl<'a> Watcher<'a> {
                 ..UpOptions::default()
             };
             // Services that share its namespaces, or restart with it, have to follow.
-            let owner = Owner::Service(service.name.clone());
             let mut affected = self.services.to_vec();
             affected.retain(|other| {
                 let mut dependencies = other.spec.depends_on.iter();
                 other.name == service.name
-                    || other.host.owners().any(|one| *one == owner)
+                    || other.shares_with(service)
                     || dependencies.any(|on| on.restart && on.service == service.spec.name)
             });
             options

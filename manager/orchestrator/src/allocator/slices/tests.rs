@@ -137,10 +137,7 @@ fn attached(id: &str, name: &str) -> (Service, Revision) {
         ..Service::default()
     };
     service.spec.name = name.to_owned();
-    service.spec.task.networks.push(NetworkAttachment {
-        network: "a".to_owned(),
-        aliases: Vec::new(),
-    });
+    service.spec.task.networks.push(NetworkAttachment::new("a"));
     let revision = Revision {
         id: Revision::id_of(id, 1),
         service_id: id.to_owned(),

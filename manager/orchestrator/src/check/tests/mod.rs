@@ -199,10 +199,7 @@ fn valid_services_pass_without_a_warning() {
 fn attach(spec: &mut ServiceSpec, networks: &[&str]) {
     spec.task.networks = networks
         .iter()
-        .map(|network| NetworkAttachment {
-            network: (*network).to_owned(),
-            aliases: Vec::new(),
-        })
+        .map(|network| NetworkAttachment::new(*network))
         .collect();
 }
 

@@ -8,7 +8,7 @@ use model::{Cluster, Network, Node, Service, Task, TaskState};
 use prost::Message;
 use store::{Event, EventKind, EventObject, View};
 
-use crate::allocator;
+use crate::{allocator, pod};
 
 /// What has to be planned again, and the indexes that are needed to find it.
 #[derive(Debug, Default)]
@@ -93,8 +93,10 @@ impl Dirty {
             }
             EventObject::DataClaim(claim) => {
                 let service = view.services().named(&claim.service_name);
-                self.services
-                    .extend(service.map(|service| service.id.clone()));
+                if let Some(service) = service {
+                    self.services.insert(service.id.clone());
+                    self.note_pod(view, service);
+                }
                 // Global jobs run where the data is.
                 self.services.extend(self.global.iter().cloned());
             }
@@ -120,6 +122,17 @@ impl Dirty {
             | EventObject::Deployment(_)
             | EventObject::Secret(_) => {}
         }
+    }
+
+    /// Marks the services of a pod, whose tasks follow each other.
+    fn note_pod(&mut self, view: &View, service: &Service) {
+        let others = pod::others(view, service, &service.spec.task).into_iter();
+        let mut members: Vec<&Service> = others.chain(pod::sharers(view, service)).collect();
+        if !members.is_empty() {
+            members.push(service);
+        }
+        self.services
+            .extend(members.into_iter().map(|member| member.id.clone()));
     }
 
     fn note_tasks_on(&mut self, view: &View, node_id: &str) {
@@ -159,6 +172,9 @@ impl Dirty {
             || waits_to_start
             || service.is_some_and(|service| is_rolling_out(service));
         self.allocation |= allocator::may_need_addresses(view, task, what == EventKind::Removed);
+        if let Some(service) = service {
+            self.note_pod(view, service);
+        }
         if what == EventKind::Created || (what == EventKind::Updated && !is_reported) {
             return;
         }
@@ -170,6 +186,13 @@ impl Dirty {
         let Some(service) = service else {
             return;
         };
+        // A task may still share what its service no longer asks for.
+        if task.desired_state() > TaskState::Running || task.status.state().is_final() {
+            let neighbours = view.tasks_on(&task.node_id);
+            let bound = neighbours.filter(|other| other.owners.values().any(|id| *id == task.id));
+            self.services
+                .extend(bound.map(|other| other.service_id.clone()));
+        }
         let Some(dependents) = self.dependents.get(&service.spec.name) else {
             return;
         };
@@ -183,6 +206,7 @@ impl Dirty {
 
     fn note_service(&mut self, view: &View, service: &Service, removed: bool) {
         self.forget(&service.id);
+        self.note_pod(view, service);
         if removed {
             // What it had may be given to others.
             self.allocation = true;

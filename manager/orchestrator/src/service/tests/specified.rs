@@ -141,6 +141,7 @@ fn only_some_changes_replace_tasks() {
                 spec.task.networks.push(NetworkAttachment {
                     network: "back".into(),
                     aliases: vec!["w".into()],
+                    ..Default::default()
                 });
             },
             2,

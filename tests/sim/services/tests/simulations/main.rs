@@ -10,4 +10,5 @@ mod graphs;
 mod jobs;
 mod lifecycle;
 mod neighbours;
+mod pods;
 mod scenarios;

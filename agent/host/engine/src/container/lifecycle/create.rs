@@ -141,6 +141,7 @@ fn labels(spec: &RunSpec) -> Result<BTreeMap<String, String>> {
     }
     let mut labels = environment::labels(&all)?;
     labels.extend(spec.container.labels.clone());
+    labels.extend(spec.shown_labels.clone());
     Ok(labels)
 }
 

@@ -3,14 +3,16 @@
 //! No pattern here uses `..`, so a new field doesn't compile until somebody has decided whether it
 //! can reach beyond its stack. Text values are compared with lists of what is known to be harmless.
 
+mod task;
+
 use std::collections::BTreeMap;
 
 use model::http::{self, PLAIN_PORT, RouteOptions, TLS_PORT};
 use model::volume::BackupPolicy;
 use model::{
     BuildSpec, ConfigSpec, ContainerSpec, Dependency, EndpointSpec, FileReference, HttpRules,
-    MountKind, MountSpec, NetworkAttachment, NetworkSpec, PortProtocol, PortSpec, ProjectFiles,
-    PublishMode, STACK_LABEL, SecretSpec, ServiceSpec, StackSpec, TaskSpec, VolumePolicy,
+    MountKind, MountSpec, NetworkSpec, PortProtocol, PortSpec, ProjectFiles, PublishMode,
+    STACK_LABEL, SecretSpec, ServiceSpec, StackSpec, VolumePolicy,
 };
 use store::View;
 
@@ -53,6 +55,7 @@ pub(super) fn of(view: &View, spec: &StackSpec, builds: &[BuildSpec]) -> BTreeMa
             service.clone(),
         ));
     }
+    needs.running_owners(services);
     for network in networks {
         needs.network(network);
     }
@@ -195,38 +198,15 @@ impl RequiredAllowances<'_> {
             triggers: _,
             canary: _,
         } = spec;
-        let TaskSpec {
-            container,
-            networks,
-            resources: _,
-            restart: _,
-            placement: _,
-            force: _,
-            // It is refused for every caller.
-            one_off: _,
-        } = task;
 
         self.object("service", name, self.stack.has_service(name), labels);
         for volume in self.stack.foreign_volumes_of(name) {
             self.add("volume", volume);
         }
-        self.container(container);
-        self.credentials(name, container);
+        self.task(task);
+        self.credentials(name, &task.container);
         // It changes what Docker's clients read, and then write back with their own rights.
         self.add_unless(spelling.is_empty(), "option", "spelling");
-
-        for NetworkAttachment {
-            network,
-            aliases: _,
-        } in networks
-        {
-            let is_own = self.stack.has_network(network);
-            self.add_unless(
-                is_own || network == "none" || network == INGRESS,
-                "network",
-                network,
-            );
-        }
 
         for Dependency {
             service,
@@ -271,7 +251,8 @@ impl RequiredAllowances<'_> {
     fn shared_networks(&mut self, service: &ServiceSpec) {
         let networks = &service.task.networks;
         // A task without networks joins the bridge of its node.
-        self.add_unless(!networks.is_empty(), "network", "bridge");
+        let has_other = service.task.shares_network() || !service.task.node_networks.is_empty();
+        self.add_unless(!networks.is_empty() || has_other, "network", "bridge");
 
         // On `ingress`, a task with raw sockets could send packets in the name of another stack's.
         let is_on_ingress = networks.iter().any(|attached| attached.network == INGRESS);
@@ -440,12 +421,14 @@ impl RequiredAllowances<'_> {
             registry_auth: _,
             memory_swap_bytes: _,
             cpu_shares: _,
+            options,
             // Nodes accept only those of the container's own namespaces.
             sysctls: _,
         } = spec;
 
         self.image(image);
         self.labels(labels, Some("mini.snapshot."));
+        self.options(options);
 
         for mount in mounts {
             self.mount(mount);
@@ -509,7 +492,8 @@ impl RequiredAllowances<'_> {
             tmpfs_mode: _,
             create_source: _,
             not_recursive: _,
-            image_subpath: _,
+            // Nodes don't follow it out of the source.
+            part: _,
             directory_volume,
             files,
         } = mount;

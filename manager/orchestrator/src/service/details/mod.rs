@@ -3,13 +3,17 @@
 //!
 //! Each struct is either destructured completely or compared as a whole, so no field is forgotten.
 
+mod options;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
     Canary, CommandLine, ContainerSpec, Dependency, DependencyCondition, EndpointSpec,
     FailureAction, FileReference, HealthCheck, MountSpec, NetworkAttachment, Placement,
     PortProtocol, PortSpec, PublishMode, ResourceSpec, RestartCondition, RestartPolicy,
-    ServiceMode, ServiceSpec, SpreadPreference, TaskSpec, UpdateConfig, UpdateOrder,
+    ServiceMode, ServiceSpec, SpreadPreference, UpdateConfig, UpdateOrder,
 };
 
 /// The words that, in the name of a variable, make its value hidden.
@@ -176,6 +180,7 @@ impl Lines {
             pull,
             memory_swap_bytes,
             cpu_shares,
+            options,
             // `apply_spec` reports it.
             registry_auth: _,
         } = new;
@@ -227,25 +232,7 @@ impl Lines {
         self.described("cpu_shares", &old.cpu_shares, cpu_shares, u64::to_string);
         self.value("pull_policy", &old.pull, pull);
         self.differs("memswap_limit", old.memory_swap_bytes != *memory_swap_bytes);
-    }
-
-    fn task(&mut self, old: &TaskSpec, new: &TaskSpec) {
-        let TaskSpec {
-            container,
-            resources,
-            restart,
-            placement,
-            networks,
-            force,
-            // Such a service is never updated.
-            one_off: _,
-        } = new;
-        self.container(&old.container, container);
-        self.described("resources", &old.resources, resources, self::resources);
-        self.described("restart", &old.restart, restart, self::restart);
-        self.placement(&old.placement, placement);
-        self.items("networks", &old.networks, networks, self::networks);
-        self.differs("force", old.force != *force);
+        self.options(&old.options, options);
     }
 
     fn placement(&mut self, old: &Placement, new: &Placement) {
@@ -364,7 +351,7 @@ fn mounts(mounts: &[MountSpec]) -> Vec<String> {
             };
             let volume = mount.directory_volume.as_ref();
             let volume = volume.map_or(String::new(), |name| format!(" (as volume {name})"));
-            let part = mount.image_subpath.as_ref();
+            let part = mount.part.as_ref();
             let part = part.map_or(String::new(), |path| format!(" (only {path})"));
             format!(
                 "{}:{}{mode}{device}{volume}{part}",
@@ -568,28 +555,5 @@ fn time(ms: u64) -> String {
     match ms % 1000 {
         0 => format!("{}s", ms / 1000),
         _ => format!("{ms}ms"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_change_is_reported_even_if_its_value_is_not_shown() {
-        let mut old = ServiceSpec::default();
-        old.task.container.mounts.push(MountSpec::default());
-        old.task.container.secrets.push(FileReference::default());
-        old.endpoint.ports.push(PortSpec::default());
-        let mut new = old.clone();
-        new.task.container.entrypoint = Some(CommandLine::default());
-        new.task.container.mounts[0].tmpfs_bytes = 1024;
-        new.task.container.secrets[0].mode = Some(0o400);
-        new.endpoint.ports[0].name = "web".to_owned();
-        let expected = ["entrypoint", "mounts", "secrets", "ports"];
-        assert_eq!(
-            of_change(&old, &new),
-            expected.map(|what| format!("{what}: changed"))
-        );
     }
 }

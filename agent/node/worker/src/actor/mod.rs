@@ -1,5 +1,7 @@
 //! The tasks of this node: their desired state, their current state, and running actions.
 
+mod hold_back;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +19,10 @@ use crate::entry::Entry;
 use crate::event::Event;
 use crate::executor::{Container, Executor};
 use crate::failure::Failure;
-use crate::in_place;
 use crate::network_updater::NetworkUpdater;
 use crate::state::WorkerState;
 use crate::step::{Action, Desired, Observed, Step, step};
+use crate::{hooks, in_place};
 
 /// The pause before something that failed is tried again: doubled each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -29,8 +31,6 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 const DEROUTE: Duration = Duration::from_millis(500);
 /// How often to check whether a task that has ended is to be restarted in place.
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
-const SHUTTING_DOWN: &str =
-    "its node is shutting down; if it is to stay up, run `minictl system start-containers` there";
 
 /// Reacts to events, one after the other.
 pub(crate) struct Actor {
@@ -147,6 +147,15 @@ impl Actor {
             Event::Stopping(task, progress) => self.stopping(&task, progress),
             Event::Listening(task, listening) => self.note_ports(&task, listening),
             Event::Done(task, action, result) => self.done(&task, action, result),
+            Event::HooksEnded(task, result) => {
+                if let Some(entry) = self.entries.get_mut(&task) {
+                    entry.end_hooks(result);
+                    if entry.status.state().is_final() && entry.wanted.assigned {
+                        self.state.report(&task, &entry.status);
+                    }
+                }
+                self.drive(&task);
+            }
             Event::Observed(task, container) => {
                 if let Some(entry) = self.entries.get_mut(&task) {
                     entry.watched = false;
@@ -178,6 +187,7 @@ impl Actor {
                     assigned: false,
                     draining: false,
                     awaited_port: None,
+                    awaits_hooks: false,
                 };
                 let entry = Entry::new(wanted, TaskStatus::default(), Some(container));
                 self.entries.insert(task, entry);
@@ -200,6 +210,7 @@ impl Actor {
             assigned: true,
             draining: task.draining_since.is_some(),
             awaited_port: None,
+            awaits_hooks: false,
         };
         let found = self.found.remove(&task.id);
         let entry = self
@@ -209,6 +220,10 @@ impl Actor {
         entry.wanted = wanted;
         entry.grace = self.assignments.grace(task).or(entry.grace);
         entry.plan_stop(self.assignments.stop_plan(task));
+        entry.owners.clone_from(&task.owners);
+        if let Some(spec) = self.assignments.spec(task) {
+            entry.pre_stop.clone_from(&spec.pre_stop);
+        }
         let known = task.status.state();
         let now = entry.status.state();
         if known.is_final() && !now.is_final() {
@@ -280,6 +295,11 @@ impl Actor {
                 .tasks()
                 .get(id)
                 .filter(|task| !task.status.state().is_final())?;
+            // Only the managers replace the tasks of a pod together.
+            let mut others = self.entries.values();
+            if !task.owners.is_empty() || others.any(|other| other.runs_with(id)) {
+                return None;
+            }
             let revision = self.assignments.assigned_task(task).ok()?.revision;
             let task = entry.restarted.as_deref().unwrap_or(task);
             in_place::restart(task, &revision.task, &entry.status, now)
@@ -346,6 +366,9 @@ impl Actor {
             let Some(entry) = self.entries.get_mut(task) else {
                 return;
             };
+            if entry.is_told_to_end() {
+                entry.needs_hooks = None;
+            }
             if matches!(entry.busy, Some(busy) if busy != Action::Prepare) {
                 break;
             }
@@ -356,6 +379,9 @@ impl Actor {
             entry.wanted.awaited_port = assigned
                 .and_then(|assigned| assigned.expected_ports.as_ref())
                 .and_then(|expected| entry.ports.awaited(expected, &entry.status));
+            let spec = assigned.and_then(|assigned| self.assignments.spec(assigned));
+            entry.wanted.awaits_hooks =
+                !entry.has_run_hooks && spec.is_some_and(|spec| !spec.post_start.is_empty());
             match step(entry.wanted, &entry.status, &entry.observed) {
                 Step::Become(mut status) => {
                     tracing::debug!(task, from = %entry.status.state(), to = %status.state(), error = status.error, "task");
@@ -367,7 +393,7 @@ impl Actor {
                 }
                 Step::Do(_) if entry.busy.is_some() => break,
                 Step::Do(action) => {
-                    if action != Action::Start || !self.hold_back(task) {
+                    if !self.hold_back(task, action) {
                         self.begin(task, action);
                     }
                     break;
@@ -408,48 +434,6 @@ impl Actor {
         self.drive(task);
     }
 
-    /// Delays the start of a task while a task that is to stop still writes to the same data.
-    /// Returns whether it does. The managers can't see this if that task was stopped while this
-    /// node was down, or if its service was removed. During a shutdown, every task is delayed.
-    fn hold_back(&mut self, task: &str) -> bool {
-        let Some(entry) = self.entries.get(task) else {
-            return false;
-        };
-        let shared = self
-            .entries
-            .values()
-            .find_map(|other| other.still_writes(entry));
-        let message = shared.map(|source| {
-            format!("waiting until the previous task that writes to {source} has stopped")
-        });
-        let of_shutdown = self
-            .executor
-            .is_shutting_down()
-            .then(|| SHUTTING_DOWN.to_owned());
-        let message = of_shutdown.or(message);
-        let Some((entry, message)) = self.entries.get_mut(task).zip(message) else {
-            return false;
-        };
-        entry.is_held_back = true;
-        if entry.status.message != message {
-            entry.status.message = message;
-            self.state.report(task, &entry.status);
-        }
-        true
-    }
-
-    fn retry_held_back(&mut self) {
-        let entries = self.entries.iter_mut();
-        let held_back: Vec<String> = entries
-            .filter_map(|(task, entry)| {
-                std::mem::take(&mut entry.is_held_back).then(|| task.clone())
-            })
-            .collect();
-        for task in held_back {
-            self.drive(&task);
-        }
-    }
-
     fn begin(&mut self, task: &str, action: Action) {
         let Some(entry) = self.entries.get_mut(task) else {
             return;
@@ -486,6 +470,26 @@ impl Actor {
                     Event::Done(id, action, done.map(Some))
                 });
             }
+            Action::RunHooks => {
+                let assigned = self.assignments.tasks().get(task);
+                let spec = assigned.and_then(|assigned| self.assignments.spec(assigned));
+                let Some((spec, container)) = spec.zip(container) else {
+                    return;
+                };
+                let list = spec.post_start.clone();
+                let (needs_hooks, cancelled) = oneshot::channel();
+                entry.needs_hooks = Some(needs_hooks);
+                "running its post_start hook".clone_into(&mut entry.status.message);
+                self.state.report(task, &entry.status);
+
+                self.jobs.spawn(async move {
+                    let result = tokio::select! {
+                        result = hooks::run(&*executor, &container, "post_start", &list) => result,
+                        _ = cancelled => Err(Failure::Interrupted("a hook")),
+                    };
+                    Event::HooksEnded(id, result)
+                });
+            }
             Action::Stop => {
                 let Some(stop) = entry.stop(&id, self.events.clone()) else {
                     return;
@@ -494,6 +498,7 @@ impl Actor {
                 self.jobs.spawn(async move {
                     state.wait_acknowledged(&id, DEROUTE).await;
                     stop.drain(&*executor).await;
+                    stop.run_hooks(&*executor).await;
                     let may_go_on = |waited, program| stop.may_go_on(waited, program);
                     let stop = || executor.stop(&stop.container, stop.grace, &may_go_on);
                     let stopped = persist("stop a container", stop).await;

@@ -1,0 +1,50 @@
+//! The names that Docker Compose gives to containers.
+
+/// Gives the containers of a service the names and labels of Docker Compose. Without it, they have
+/// those of Swarm.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct ComposeNaming {
+    /// The name of its only container; `None` for names such as `shop-web-1`.
+    #[prost(string, optional, tag = "1")]
+    pub container_name: Option<String>,
+    /// Whether containers are named as by Compose 1: `shop_web_1`.
+    #[prost(bool, tag = "2")]
+    pub underscores: bool,
+    /// The files that it was deployed from. A change of these alone replaces no container.
+    #[prost(message, required, tag = "3")]
+    pub origin: ComposeOrigin,
+}
+
+/// The files of an application, as absolute paths of the machine that has read them.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct ComposeOrigin {
+    /// The directory that paths in the files are relative to.
+    #[prost(string, tag = "1")]
+    pub directory: String,
+    /// The compose files; `-` is standard input.
+    #[prost(string, repeated, tag = "2")]
+    pub files: Vec<String>,
+    /// The files with variables that were named on the command line.
+    #[prost(string, repeated, tag = "3")]
+    pub env_files: Vec<String>,
+}
+
+impl ComposeNaming {
+    /// Returns the name of a container. `service` is the name in the files, and `number` counts
+    /// from 1. The task of a global service has the number 0, and is the first on its node.
+    pub fn container(&self, application: &str, service: &str, number: u64) -> String {
+        if let Some(name) = &self.container_name {
+            return name.clone();
+        }
+
+        let separator = if self.underscores { "_" } else { "-" };
+        [application, service, &number.max(1).to_string()].join(separator)
+    }
+}
+
+/// Returns the name that a service has in the files of its application: `db` for `shop_db`.
+pub fn short_name<'a>(application: &str, service: &'a str) -> &'a str {
+    let rest = service.strip_prefix(application);
+    rest.and_then(|rest| rest.strip_prefix('_'))
+        .unwrap_or(service)
+}
