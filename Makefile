@@ -343,7 +343,8 @@ scenarios-lab: fixtures tools
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    $(TARGET_DIR)/debug/lab-scenarios --seeds $(or $(LABS),0..12) --jobs $$((2 * $$(nproc))) $(OPTIONS)
 
-# Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes.
+# Each seed in SCRIPTS gives one script. SHRINK=no prints failing scripts whole, which saves minutes. The scripts run
+# against a project and then against a stack, or only against the one that AS names.
 ifdef PROXIES
 differential: build-packages
 	@program=$$($(CARGO) test --workspace --test processes --no-run 2>&1 | sed -n 's/.*Executable .*(\(.*\))$$/\1/p') && \
@@ -353,11 +354,13 @@ else
 differential: tools
 	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES)
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
-	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker)" \
+	@status=0; for kind in $(if $(API),api,$(or $(AS),project stack)); do \
+	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
+	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker $(if $(API),,--newest))" \
 	    MINI_COMPOSE="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest docker-compose)" \
-	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) \
-	    $(if $(API),--api,$(if $(filter no,$(SHRINK)),--no-shrink))
+	    $(TARGET_DIR)/debug/differential $(or $(SCRIPTS),0..300) $$([ $$kind = project ] || echo --$$kind) \
+	    $(if $(filter no,$(SHRINK)),--no-shrink) || status=1; \
+	done; exit $$status
 endif
 
 # Prints a line for each failed simulation, with its seed. The same seed always gives the same run. The random tests of

@@ -264,12 +264,12 @@ fn names(spec: &ServiceSpec) -> &str {
 }
 
 /// Whether a service has the image of that name, of whatever digest.
-fn runs(spec: &ServiceSpec, image: &str) -> bool {
+pub(crate) fn runs(spec: &ServiceSpec, image: &str) -> bool {
     tagged(names(spec)) == tagged(image)
 }
 
 /// The image of the service that runs, whatever its name stands for now.
-fn keep_image(spec: &mut ServiceSpec, known: &ServiceSpec) {
+pub(crate) fn keep_image(spec: &mut ServiceSpec, known: &ServiceSpec) {
     spec.task
         .container
         .image

@@ -1,5 +1,5 @@
-//! One application from one server to many: it becomes a stack, runs a one-off command, and is
-//! deployed again with many files.
+//! One application from one server to many: it becomes a stack, runs a one-off command, is stopped
+//! and started, and is deployed again with many files.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use tests::docker::Docker;
 use tests::sshd::SshLab;
 use tests::{Cluster, Host, Running};
 
+use crate::host::containers::IDLE;
 use crate::measure::{Candidate, Count, in_turns, median};
 use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
@@ -21,9 +22,10 @@ const FILES: Count = Count(5000);
 type Measure = fn() -> Vec<Row>;
 
 /// Every row, by the name that selects it.
-pub(crate) const ROWS: [(&str, Measure); 3] = [
+pub(crate) const ROWS: [(&str, Measure); 4] = [
     ("growing", growing),
     ("one-off", one_off),
+    ("stop-start", stop_and_start),
     ("project-files", project_files),
 ];
 
@@ -141,6 +143,56 @@ fn one_off() -> Vec<Row> {
         unit: "s",
         bar: Bar::limit(AtMost(0.5)),
     }]
+}
+
+/// Five services of a stack on one node, one of which depends on the others.
+fn stop_and_start() -> Vec<Row> {
+    let options = ["--no-cluster"];
+    let mut cluster = Cluster::up_on(Host::start().expect("root"), 2, 0, &options);
+    cluster.registry(&["node1", "node2"]);
+    cluster.on("node1", "cluster init").ok();
+    let host = cluster.host();
+    let mut docker = Docker::start_in_lab(&cluster, "node2");
+
+    let service = format!("image: '{BUSYBOX}', command: {IDLE:?}");
+    let mut file = format!(
+        "name: shop\nservices:\n  web: {{{service}, ports: ['8080:80'], depends_on: [a, b, c, d]}}\n"
+    );
+    for name in ["a", "b", "c", "d"] {
+        file.push_str(&format!("  {name}: {{{service}}}\n"));
+    }
+    let file = host.write_file("compose.yaml", file).display().to_string();
+    cluster.on("node1", format!("up -d -f {file}")).ok();
+    docker.ok(host, &["compose", "-f", &file, "up", "-d"]);
+
+    let ours = |verb: &str| {
+        let mut command = cluster.command("node1", "minictl");
+        command.args(["compose", "-f", &file, verb]);
+        command
+    };
+    let theirs = |verb: &str| docker.client(host, &["compose", "-f", &file, verb]);
+    let verbs = ["stop", "start"];
+    let times = in_turns(
+        ROUNDS.get(),
+        &[
+            Candidate::new(|| ours(verbs[0])),
+            Candidate::new(|| ours(verbs[1])),
+            Candidate::new(|| theirs(verbs[0])),
+            Candidate::new(|| theirs(verbs[1])),
+        ],
+    );
+    docker.ok(host, &["compose", "-f", &file, "down"]);
+    docker.stop();
+
+    let row = |(index, verb)| Row {
+        work: format!("compose {verb} of 5 services of a stack, on one node"),
+        rounds: ROUNDS.to_string(),
+        ours: times[index],
+        peer: Some(("docker", times[verbs.len() + index])),
+        unit: "s",
+        bar: Bar::limit(AtMost(0.5)),
+    };
+    verbs.into_iter().enumerate().map(row).collect()
 }
 
 fn project_files() -> Vec<Row> {

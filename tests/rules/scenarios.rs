@@ -16,7 +16,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "container, create, start, stop, restart, kill, pause, unpause, rename, update, exec, cp, \
-         compose create, compose start, compose stop, compose kill, \
+         compose create, compose kill, \
          compose pause, compose unpause, compose rm, compose scale, compose exec, compose cp, \
          compose watch, network",
         "they act on containers and networks of one host, and `make differential` types them",

@@ -44,6 +44,12 @@ impl Lab {
             Action::Scale(service, replicas) => {
                 self.manage_briefly(&format!("service scale {service}={replicas}"))
             }
+            Action::Stop(stack, service) => {
+                self.manage_briefly(&format!("compose -p {stack} stop {service}"))
+            }
+            Action::Start(stack, service) => {
+                self.manage_briefly(&format!("compose -p {stack} start {service}"))
+            }
             Action::ProjectUp(name, node, file) => self.compose(name, *node, file, "up -d"),
             Action::ProjectRun(name, node, file) => {
                 self.compose(name, *node, file, "run --rm -T tool")

@@ -142,6 +142,7 @@ impl Lab {
         if inspected.is_empty() {
             return Vec::new();
         }
+        let listed = self.list("service ls");
         let volumes = self.list("volume ls --cluster");
         let metrics = self.curl(&format!("http://{METRICS}/metrics")).ok().stdout;
         let is_visited = self.state().visitor.is_some();
@@ -153,20 +154,28 @@ impl Lab {
             let template = who.and_then(Container::parse).expect("the file sets WHO");
             let name = template.service_name();
             let subject = format!("service {name}:");
-            let verdicts = vec![
+            let replicas = spec["Mode"]["Replicated"]["Replicas"].as_u64();
+            let replicas = replicas.expect("a number");
+            // A stopped service keeps its number of replicas, and wants none of them.
+            let is_stopped = replicas > 0
+                && listed.iter().any(|row| {
+                    row["Name"] == name.as_str() && text(&row["Replicas"]).contains("/0")
+                });
+            let mut verdicts = vec![
                 (
                     "doctor",
                     problems.iter().any(|line| line.starts_with(&subject)),
                 ),
-                ("why", self.cluster.on(MANAGER, ["why", &name]).code != 0),
                 ("metrics", has_alerts(&metrics, &name)),
             ];
+            // `why` also fails for what is only stopped.
+            if !is_stopped {
+                verdicts.push(("why", self.cluster.on(MANAGER, ["why", &name]).code != 0));
+            }
             let is_backed_up =
                 |row: &Value| row["Name"].as_str() == template.volume() && row["Backup"] != "-";
             Service {
-                replicas: spec["Mode"]["Replicated"]["Replicas"]
-                    .as_u64()
-                    .expect("a number"),
+                replicas: if is_stopped { 0 } else { replicas },
                 has_backups: volumes.iter().any(is_backed_up),
                 has_failing_site: is_visited && name == "shop_web" && self.site_fails(),
                 verdicts,

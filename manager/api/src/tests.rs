@@ -110,6 +110,8 @@ fn proto_files_and_model_say_the_same() {
         "ReasonKind" => model::ReasonKind::is_valid(number),
         "Cause" => model::Cause::is_valid(number),
         "RolloutWait" => model::rollout::RolloutWait::is_valid(number),
+        "SuspensionKind" => model::SuspensionKind::is_valid(number),
+        "StartMode" => model::StartMode::is_valid(number),
         "Health" => model::Health::is_valid(number),
         "RestartCondition" => model::RestartCondition::is_valid(number),
         "FailureAction" => model::FailureAction::is_valid(number),

@@ -69,6 +69,7 @@ requests! {
     remove_service(v1::RemoveServiceRequest) -> v1::RemoveServiceReply;
     deploy_stack(v1::DeployStackRequest) -> v1::DeployStackReply;
     rollback_stack(v1::RollbackStackRequest) -> v1::DeployStackReply;
+    operate_services(v1::OperateServicesRequest) -> v1::StackView;
     check_rights(v1::CheckRightsRequest) -> v1::CheckRightsReply;
     get_stack(v1::GetStackRequest) -> v1::StackView;
     list_stacks(v1::ListStacksRequest) -> v1::ListStacksReply;

@@ -43,6 +43,8 @@ mod share;
 pub mod site;
 pub mod stack;
 pub mod storage;
+mod suspended;
+pub mod suspension;
 pub mod task;
 pub mod template;
 mod triggers;
@@ -97,8 +99,9 @@ pub use service::{
 pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::{Timestamp, stop};
-pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec};
+pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec, StartMode};
 pub use storage::{NodeStorage, ProjectSite};
+pub use suspension::{KeptContainer, Suspension, SuspensionKind};
 pub use task::{Cause, Health, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};
 pub use triggers::{JobSchedule, NotManual, Triggers};
 pub use volume::{

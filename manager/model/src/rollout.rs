@@ -45,6 +45,9 @@ pub struct Rollout {
     /// How far its trial has come; `None` before that has begun, and if it has none.
     #[prost(message, optional, tag = "13")]
     pub trial: Option<TrialProgress>,
+    /// The `--timeout` for the tasks that it replaces, in milliseconds.
+    #[prost(uint64, optional, tag = "90")]
+    pub stop_timeout_ms: Option<u64>,
 }
 
 /// What the sites of an application have shown about an update so far.

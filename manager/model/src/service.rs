@@ -81,12 +81,16 @@ pub struct Service {
     /// The number of scheduled runs that wait for the one in progress.
     #[prost(uint32, tag = "80")]
     pub queued_runs: u32,
-    /// Counts the requests that have changed `spec`; not automatic rollbacks or autoscaling.
+    /// Counts the requests that have changed `spec` or suspended the service; not automatic
+    /// rollbacks or autoscaling.
     #[prost(uint64, tag = "19")]
     pub generation: u64,
     /// Set while `minictl maintenance on` is in effect.
     #[prost(message, optional, tag = "41")]
     pub maintenance: Option<crate::Maintenance>,
+    /// Set while the operator has stopped or paused it.
+    #[prost(message, optional, tag = "90")]
+    pub suspension: Option<crate::Suspension>,
 }
 
 /// The spec of a service.
@@ -254,6 +258,9 @@ pub struct OneOff {
     /// The name of the service whose settings it has.
     #[prost(string, tag = "4")]
     pub service: String,
+    /// The name of its container, if the caller has chosen one.
+    #[prost(string, optional, tag = "90")]
+    pub container_name: Option<String>,
 }
 
 /// What tasks of a service run. It never changes. Tasks refer to it by service and number.

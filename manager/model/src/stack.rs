@@ -174,6 +174,27 @@ pub struct StackSpec {
     /// Whether a service may be updated stop-first if start-first is not possible.
     #[prost(bool, tag = "7")]
     pub allow_dip: bool,
+    /// Which services a request starts. A stored deployment doesn't have this.
+    #[prost(enumeration = "StartMode", tag = "90")]
+    pub start: i32,
+    /// The `--timeout` of a request for the tasks that it replaces, in milliseconds.
+    #[prost(uint64, optional, tag = "91")]
+    pub stop_timeout_ms: Option<u64>,
+    /// Whether a request leaves the settings of existing services as they are (`--no-recreate`).
+    #[prost(bool, tag = "92")]
+    pub keeps_existing: bool,
+}
+
+/// The services that a deployment starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum StartMode {
+    /// All that it lists, as `up` does.
+    Listed = 0,
+    /// Only those that it changes. Other services stay stopped or paused.
+    Changed = 1,
+    /// None. New and changed services only get their containers, as with `compose create`.
+    Nothing = 2,
 }
 
 /// The label by which a stack's objects are known, as in Docker.

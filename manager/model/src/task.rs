@@ -88,6 +88,15 @@ pub struct Task {
     /// They are set once, when these tasks and this one have the same node.
     #[prost(btree_map = "string, string", tag = "42")]
     pub owners: BTreeMap<String, String>,
+    /// Whether its processes are to be frozen.
+    #[prost(bool, tag = "90")]
+    pub paused: bool,
+    /// Whether the operator has stopped it, so that its container is kept for the next start.
+    #[prost(bool, tag = "91")]
+    pub keeps_container: bool,
+    /// The container that it starts again if it gets to that node, instead of creating one.
+    #[prost(message, optional, tag = "92")]
+    pub resumes: Option<crate::KeptContainer>,
 }
 
 /// What a node needs from the managers to apply [`spec::stop`] to a task.
@@ -103,6 +112,13 @@ pub struct StopPolicy {
     /// Until when it runs on as the reserve of its site.
     #[prost(message, optional, tag = "3")]
     pub reserved_until: Option<Timestamp>,
+    /// The `--timeout` of the command that stops it, in milliseconds. It replaces the grace period,
+    /// and limits the drain.
+    #[prost(uint64, optional, tag = "90")]
+    pub timeout_ms: Option<u64>,
+    /// Whether it gets SIGKILL at once, even if it is already stopping.
+    #[prost(bool, tag = "91")]
+    pub kills: bool,
 }
 
 /// A task's observed state.
@@ -152,6 +168,9 @@ pub struct TaskStatus {
     /// Whether it is stopping, and has got more than the usual time for a transfer or a job.
     #[prost(bool, tag = "14")]
     pub in_overtime: bool,
+    /// Whether its node has frozen its processes.
+    #[prost(bool, tag = "90")]
+    pub paused: bool,
 }
 
 impl TaskStatus {
@@ -292,6 +311,11 @@ impl Task {
             self.status.state(),
             TaskState::Starting | TaskState::Running
         )
+    }
+
+    /// Whether its process was started, even if it has ended since.
+    pub fn has_run(&self) -> bool {
+        self.is_live() || self.status.exit_code.is_some()
     }
 
     /// Returns until when it is the reserve of its site; `None` if it is not.

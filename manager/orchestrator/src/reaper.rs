@@ -3,13 +3,14 @@
 //! Each slot keeps as many ended tasks as the cluster's `task_history` says. Tasks that were scaled
 //! down, of earlier runs of a job without a schedule, and of removed nodes are not kept. Tasks of a
 //! slot that is no longer used are kept for ten minutes. Tasks of a node that is down are kept
-//! until the node is back or removed, because they may still be running.
+//! until the node is back or removed, because they may still be running. A stopped task is kept for
+//! as long as its container may be started again, and goes when its successor has done that.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{Cause, Service, Task, TaskState};
+use model::{Cause, Service, SuspensionKind, Task, TaskState};
 use spec::Timestamp;
 use store::{Change, View};
 
@@ -18,6 +19,7 @@ use crate::service::is_of;
 use crate::service::slots::{
     NodeCondition, SlotTasks, Slots, has_ended, is_runnable, node_condition,
 };
+use crate::service::suspension::keepers;
 
 /// The default number of ended tasks that a slot keeps.
 const DEFAULT_HISTORY: u32 = 5;
@@ -47,12 +49,13 @@ pub(crate) fn forget(view: &View, service: &Service, slots: &Slots<'_>, now: Tim
         let is_used = SlotTasks::of(slot).newest.is_some();
         let mut remembered = 0;
         for task in slot.iter().rev() {
-            if may_run_unseen(view, task) {
+            if may_run_unseen(view, task) || holds_container(service, slot, task) {
                 needed.insert(task.revision);
                 continue;
             }
-            let mut is_removed =
-                is_forgotten(service, task) || (is_past(task) && remembered >= history);
+            let mut is_removed = is_forgotten(service, task)
+                || is_taken_over(slot, task)
+                || (is_past(task) && remembered >= history);
             if !is_removed && !is_used && is_past(task) {
                 let until = task.meta.updated_at + KEEP_UNUSED_FOR;
                 is_removed = until <= now;
@@ -78,6 +81,27 @@ pub fn may_run_unseen(view: &View, task: &Task) -> bool {
         && node_condition(view, &task.node_id) == NodeCondition::Down
 }
 
+/// Whether the next task of a slot is going to start the container of this one again.
+fn holds_container(service: &Service, slot: &[&Task], task: &Task) -> bool {
+    task.keeps_container
+        && task.desired_state() < TaskState::Remove
+        && task.revision == service.revision
+        && task.status.state() != TaskState::Orphaned
+        && service.suspended() != Some(SuspensionKind::Removed)
+        && keepers(slot).any(|keeper| keeper.id == task.id)
+}
+
+/// Whether a later task has started the container of a stopped one, and now shows its log.
+fn is_taken_over(slot: &[&Task], task: &Task) -> bool {
+    let container_id = &task.status.container_id;
+    task.keeps_container
+        && slot.iter().any(|later| {
+            later.meta.created_at > task.meta.created_at
+                && later.status.container_id == *container_id
+                && later.has_run()
+        })
+}
+
 /// Whether a task has ended and may be replaced.
 fn is_past(task: &Task) -> bool {
     has_ended(task) && !is_runnable(task)
@@ -90,6 +114,7 @@ fn is_forgotten(service: &Service, task: &Task) -> bool {
     is_past(task)
         && ((task.desired_state() == TaskState::Remove && !was_cut_short)
             || task.status.state() == TaskState::Orphaned
+            || service.suspended() == Some(SuspensionKind::Removed)
             || (task.job_iteration < service.job_iteration && !service.spec.is_triggered()))
 }
 

@@ -39,6 +39,7 @@ pub fn judged(view: &View) -> impl Iterator<Item = (&Service, &Rollout)> {
     view.services().iter().filter_map(move |service| {
         let rollout = service.rollout.as_ref()?;
         let is_judged = rollout.state() == RolloutState::Updating
+            && service.suspension.is_none()
             && rollout.regression.is_empty()
             && (rollout.trial.is_some() || !judging_sites(view, service).is_empty());
         is_judged.then_some((&**service, rollout))

@@ -9,7 +9,7 @@
 //! on a host of its own, as in the tests.
 
 mod api;
-mod containers;
+pub(crate) mod containers;
 mod images;
 mod podman;
 mod remote;

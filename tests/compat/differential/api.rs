@@ -56,7 +56,7 @@ pub(crate) fn compare(engines: &mut [Engine; 2], seeds: Range<u64>) -> bool {
     let mut failed = Vec::new();
     for seed in seeds.clone() {
         engines.iter_mut().for_each(Engine::reset);
-        let server = DockerSocket::start(&engines[0].host);
+        let server = DockerSocket::start(engines[0].host());
         let sockets = [
             server.path(),
             &engines[1].daemon.as_ref().expect("dockerd").socket(),

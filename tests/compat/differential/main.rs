@@ -3,12 +3,14 @@
 //! each command has done.
 //!
 //! ```text
-//! differential FIRST..END [--no-shrink | --api]
+//! differential FIRST..END [--stack] [--no-shrink]
+//! differential FIRST..END --api
 //! ```
 //!
 //! Each seed of the range gives one script. A difference that docs/reference/compose-differences.md
 //! doesn't list is printed with a shrunk script that still shows it, and the exit code is 1.
-//! With `--api`, each seed gives requests to Docker's API instead.
+//! With `--stack`, mini is a cluster of one node. With `--api`, each seed gives requests to
+//! Docker's API instead.
 
 mod api;
 mod engine;
@@ -21,6 +23,8 @@ use std::process::ExitCode;
 use engine::{Engine, Outcome};
 use script::Script;
 use tests::intended_differences;
+
+const REPLACED: &str = "new running/started running";
 
 /// What a run of one script on both engines has shown.
 #[derive(Default)]
@@ -44,15 +48,23 @@ struct Difference {
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let Some((seeds, shrinks)) = read(&arguments) else {
-        eprintln!("usage: differential FIRST..END [--no-shrink | --api]");
+    let Some(seeds) = read(&arguments) else {
+        eprintln!("usage: differential FIRST..END [--stack] [--no-shrink] [--api]");
         return ExitCode::from(2);
     };
-    let (Some(mini), Some(docker)) = (Engine::mini(), Engine::docker()) else {
+    let has = |option: &str| arguments.iter().any(|argument| argument == option);
+    let shrinks = !has("--no-shrink");
+
+    let mini = if has("--stack") {
+        Engine::stack()
+    } else {
+        Engine::mini()
+    };
+    let (Some(mini), Some(docker)) = (mini, Engine::docker()) else {
         return ExitCode::FAILURE;
     };
     let mut engines = [mini, docker];
-    if arguments[1..] == ["--api"] {
+    if has("--api") {
         return ExitCode::from(u8::from(!api::compare(&mut engines, seeds)));
     }
     let mut commands = 0;
@@ -88,12 +100,12 @@ fn main() -> ExitCode {
     ExitCode::from(u8::from(!failed.is_empty()))
 }
 
-fn read(arguments: &[String]) -> Option<(Range<u64>, bool)> {
+fn read(arguments: &[String]) -> Option<Range<u64>> {
     let (range, rest) = arguments.split_first()?;
     let (first, end) = range.split_once("..")?;
     let seeds = first.parse().ok()?..end.parse().ok()?;
-    (rest.is_empty() || rest == ["--no-shrink"] || rest == ["--api"])
-        .then_some((seeds, rest.is_empty()))
+    let is_known = |option: &String| ["--stack", "--no-shrink", "--api"].contains(&option.as_str());
+    rest.iter().all(is_known).then_some(seeds)
 }
 
 /// Runs a script until it ends, or the engines are in different states.
@@ -115,7 +127,10 @@ fn compare(engines: &mut [Engine; 2], script: &Script) -> Comparison {
             "mini said:\n{}Compose said:\n{}",
             ours.output.stderr, theirs.output.stderr
         );
-        let command = script::without_names(&command);
+        let mut command = script::without_names(&command);
+        if engines[0].is_cluster() {
+            command.insert_str(0, "stack: ");
+        }
         for (fact, text) in &different {
             let Some(row) =
                 intended_differences::find(&format!("{command} ; {codes}; {text}; {said}"))
@@ -131,7 +146,12 @@ fn compare(engines: &mut [Engine; 2], script: &Script) -> Comparison {
             };
             found.intended.insert(row);
         }
-        if different.keys().any(|fact| *fact != engine::RESULT) {
+        let is_lasting = |(fact, text): (&&str, &String)| {
+            // A stack restarts a service in a new container, which is otherwise the same.
+            let is_replaced = command.contains(" restart") && text.ends_with(REPLACED);
+            *fact != engine::RESULT && !is_replaced
+        };
+        if different.iter().any(is_lasting) {
             break;
         }
     }

@@ -390,7 +390,11 @@ fn a_deploy_key_sends_files_and_may_be_allowed_to_run_commands() {
             refuses '--allow option=run' minictl compose run web true
             refuses 'deploy key' minictl compose exec web true
             refuses 'deploy key' minictl compose cp web:/run/secrets/password ..
+            minictl compose stop web; minictl compose start web
             MINI_KEY={runs}
+            refuses /etc minictl compose run -v /etc:/host web true
+            refuses SYS_ADMIN minictl compose run --cap-add SYS_ADMIN web true
+            refuses 'deploy key' minictl compose run --name mine web true
             prints first minictl compose run web cat /srv/index.html
             [ "$(echo typed | minictl compose run db cat)" = typed ]"#
         ),
@@ -404,7 +408,9 @@ fn a_deploy_key_sends_files_and_may_be_allowed_to_run_commands() {
         "node3",
         &format!(
             "export MINI_HOST=tcp://{manager} MINI_KEY={runs}
-            refuses '--allow cap=SYS_ADMIN' minictl compose run web true"
+            refuses '--allow cap=SYS_ADMIN' minictl compose run web true
+            minictl compose stop web
+            refuses '--allow cap=SYS_ADMIN' minictl compose start web"
         ),
     );
 }
@@ -465,13 +471,16 @@ fn the_table_has_all_that_a_stack_refuses() {
     for verb in verbs.filter_map(|line| line.split_whitespace().next()) {
         let arguments = match verb {
             "help" | "down" | "restart" | "rollback" | "pull" | "push" => continue,
+            // They would end the tasks, or wait for that. Other tests have them.
+            "stop" | "kill" | "pause" | "wait" => continue,
+            "events" => "--until 0s",
             "up" => "-d",
             "stats" => "--no-stream",
             "exec" | "run" => "web true",
             "scale" => "web=1",
             "port" => "web 80",
             "cp" => "web:/etc/app.conf -",
-            "attach" | "commit" | "export" | "wait" => "web",
+            "attach" | "commit" | "export" => "web",
             _ => "",
         };
         let is_listed = listed.iter().any(|name| name == verb);

@@ -41,6 +41,7 @@ mod retention;
 mod rights;
 mod single_server;
 mod sops;
+mod stopping;
 mod talk;
 mod updates;
 mod volumes;

@@ -56,18 +56,23 @@ impl AssignedTask {
     pub fn compose_name(&self) -> Option<String> {
         let spec = &self.revision.task;
         let (stack, service) = self.names_in_stack()?;
+        let naming = spec.naming.as_ref()?;
 
-        Some(match spec.naming.as_ref()? {
+        match &spec.one_off {
+            Some(one_off) if one_off.container_name.is_some() => None,
             // The name of its service ends with `-run-` and a random text.
-            naming if spec.one_off.is_some() && naming.container_name.is_none() => {
-                format!("{stack}-{service}")
-            }
-            naming => naming.container(stack, service, self.task.slot),
-        })
+            Some(_) => Some(format!("{stack}-{service}")),
+            None => Some(naming.container(stack, service, self.task.slot)),
+        }
     }
 
-    /// The name of its container that no other has: `<service>.<slot>.<task id>`.
+    /// The name of its container that no other has: `<service>.<slot>.<task id>`, or that of
+    /// `compose run --name`.
     pub fn container_name(&self) -> String {
+        let one_off = self.revision.task.one_off.as_ref();
+        if let Some(name) = one_off.and_then(|one_off| one_off.container_name.clone()) {
+            return name;
+        }
         format!(
             "{}.{}",
             self.task.name(&self.revision.service_name),

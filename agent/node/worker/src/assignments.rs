@@ -9,6 +9,7 @@ use api::v1::assignment::Object;
 use api::v1::assignment_key::Kind;
 use api::v1::{Assignment, AssignmentKey};
 use model::{Config, EndpointState, Network, PublishMode, Revision, Slice, Task, TaskSpec};
+use spec::stop::DRAIN_TIMEOUT;
 
 use crate::assigned_task::{AssignedTask, is_named, is_of_every_node};
 use crate::drain::StopPlan;
@@ -132,6 +133,9 @@ impl Assignments {
                 .iter()
                 .any(|other| other.task_id != task.id && other.state() == EndpointState::Ready);
         }
+        if let Some(timeout) = plan.terms.timeout_ms.map(Duration::from_millis) {
+            plan.drain_timeout = Some(timeout.min(plan.drain_timeout.unwrap_or(DRAIN_TIMEOUT)));
+        }
         plan
     }
 
@@ -150,8 +154,11 @@ impl Assignments {
         Some(&self.revisions.get(&id)?.task)
     }
 
-    /// A task's stop grace period, if set.
+    /// A task's stop grace period, if its service or the command that stops it has set one.
     pub(crate) fn grace(&self, task: &Task) -> Option<Duration> {
+        if let Some(timeout_ms) = task.stop_terms.and_then(|terms| terms.timeout_ms) {
+            return Some(Duration::from_millis(timeout_ms));
+        }
         let grace = self.spec(task)?.container.stop_grace_ms?;
         Some(Duration::from_millis(grace))
     }

@@ -9,11 +9,15 @@ use spec::stop::{Drain, DrainStep, Loss, OVERTIME, Program, Traffic, page_time};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::actions::persist;
 use crate::event::Event;
-use crate::executor::Executor;
+use crate::executor::{Container, Executor};
 use crate::failure::Failure;
 use crate::hooks;
+use crate::state::WorkerState;
 
+/// How long others may take to learn that a task is not routable, before it is told to end.
+const DEROUTE: Duration = Duration::from_millis(500);
 /// The minimum interval between connection counts. It grows if counting is slow.
 const LOOK: Duration = Duration::from_millis(200);
 const PART: u32 = 10;
@@ -70,8 +74,30 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
+    /// Stops the container, and returns when it has exited.
+    pub(crate) async fn run(&self, executor: &dyn Executor, state: &WorkerState) -> Container {
+        let in_good_order = async {
+            state.wait_acknowledged(&self.task, DEROUTE).await;
+            self.drain(executor).await;
+            self.run_hooks(executor).await;
+            let may_go_on = |waited, program| self.may_go_on(waited, program);
+            let stop = || executor.stop(&self.container, self.grace, &may_go_on);
+            persist("stop a container", stop).await
+        };
+
+        // The operator may kill a task that takes too long to stop.
+        let mut plan = self.plan.clone();
+        let is_killed = async { plan.wait_for(|plan| plan.terms.kills).await.is_ok() };
+        tokio::select! {
+            biased;
+            true = is_killed => {}
+            stopped = in_good_order => return stopped,
+        }
+        persist("kill a container", || executor.kill(&self.container)).await
+    }
+
     /// Waits until it is time for the stop signal.
-    pub(crate) async fn drain(&self, executor: &dyn Executor) {
+    async fn drain(&self, executor: &dyn Executor) {
         let mut at_least = self.time_for_pages();
         while self.is_reserve() {
             at_least = Duration::ZERO;
@@ -125,7 +151,7 @@ impl Stop {
     }
 
     /// Runs its `pre_stop` hooks. A failure is only reported, or nothing could stop the task.
-    pub(crate) async fn run_hooks(&self, executor: &dyn Executor) {
+    async fn run_hooks(&self, executor: &dyn Executor) {
         let limit = Hook::PRE_STOP_TIMEOUT.max(self.grace.unwrap_or_default());
         let running = hooks::run(executor, &self.container, "pre_stop", &self.hooks);
 
@@ -142,7 +168,7 @@ impl Stop {
 
     /// Decides whether the task may still run the time `waited` after its signal, although its
     /// grace period is over, and reports that.
-    pub(crate) fn may_go_on(&self, waited: Duration, program: Program) -> bool {
+    fn may_go_on(&self, waited: Duration, program: Program) -> bool {
         let may_go_on = self.plan().terms.allows_overtime
             && !self.plan().is_site
             && program.gets_overtime(self.grace.is_some())

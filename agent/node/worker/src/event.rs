@@ -33,6 +33,8 @@ pub(crate) enum Event {
     Done(String, Action, Result<Option<Container>, Failure>),
     /// The `post_start` hooks of a task have ended.
     HooksEnded(String, Result<(), Failure>),
+    /// An attempt to pause or unpause a task has ended, and it is now paused or not.
+    Paused(String, bool),
     /// A task is stopping.
     Stopping(String, StopProgress),
     /// A container's state has changed.

@@ -75,7 +75,7 @@ pub trait Executor: Send + Sync + 'static {
     }
 
     /// Creates networks, files and the container, without starting it. If the task already has a
-    /// container, returns that.
+    /// container, returns that. If it [resumes](model::Task::resumes) one, takes that over.
     async fn prepare(&self, assigned: &AssignedTask) -> Result<Container, Failure>;
 
     /// Starts a created container, and returns after the exec. Does nothing if it is already
@@ -95,7 +95,22 @@ pub trait Executor: Send + Sync + 'static {
         may_go_on: GraceExtension<'_>,
     ) -> Result<Container, Failure>;
 
-    /// Removes a task's container (in any state), its files, and networks that are now unused.
+    /// Sends SIGKILL, and returns when the container has exited.
+    async fn kill(&self, container: &str) -> Result<Container, Failure> {
+        self.stop(container, Some(Duration::ZERO), &|_, _| false)
+            .await
+    }
+
+    /// Freezes or thaws the processes of a container. Does nothing if it is in that state already,
+    /// or has exited.
+    async fn set_paused(&self, container: &str, _paused: bool) -> Result<(), Failure> {
+        Err(Failure::Invalid(format!(
+            "this node can't pause container {container}"
+        )))
+    }
+
+    /// Removes a task's container (in any state), its files, and networks that are now unused. A
+    /// container that a later task has taken over stays.
     async fn remove(&self, task: &str, container: Option<&str>) -> Result<(), Failure>;
 
     /// The usage of running containers; those that cannot be measured are left out.

@@ -243,6 +243,12 @@ impl Executor for FakeExecutor {
         Ok(self.container(container))
     }
 
+    async fn set_paused(&self, container: &str, paused: bool) -> Result<(), Failure> {
+        let verb = if paused { "pause" } else { "unpause" };
+        self.note(verb, container.trim_start_matches("c-"));
+        Ok(())
+    }
+
     async fn remove(&self, task: &str, _: Option<&str>) -> Result<(), Failure> {
         self.note("remove", task);
         self.state().containers.remove(task);

@@ -27,6 +27,7 @@
 //! - **Logs and exec** are requests: the leader asks the node, and the node calls back. Both
 //!   streams are connected by channels of limited size, so a slow reader slows down the writer.
 
+mod actions;
 mod actor;
 mod assigned_task;
 mod assignments;

@@ -16,6 +16,7 @@ use spec::user::User;
 use super::tables::Tables;
 use super::{health, options, shares};
 use crate::error::Result;
+use crate::request::Dialect;
 use crate::tree::{Key, Value};
 use crate::view::{Fields, View};
 
@@ -236,10 +237,8 @@ fn pull(view: &View<'_>) -> Result<String> {
         return Ok("always".to_owned());
     }
     if text == "build" {
-        if !view.on_host() {
-            view.warn(
-                "means `missing` on a cluster, where only services without `image` are built",
-            );
+        if view.notes.dialect == Dialect::Swarm {
+            view.warn("means `missing` here; only `minictl up` builds a service with `image`");
         }
         return Ok("missing".to_owned());
     }

@@ -7,16 +7,12 @@ use spec::restart::RestartPolicy;
 use super::tables::Tables;
 use super::{build, develop, ports};
 use crate::error::Result;
-use crate::host::HostOptions;
+use crate::host::{Build, HostOptions};
 use crate::view::{Fields, View};
 
 /// Reads the keys that say how a project builds, publishes and shows a service.
 pub(super) fn options(fields: &Fields<'_>, tables: &Tables<'_>) -> Result<HostOptions> {
-    let mut build = fields.maybe("build", |view| build::read(view, tables))?;
-    if let Some(build) = &mut build {
-        build.is_only_source = fields.get("image").is_none();
-        build.always = fields.maybe("pull_policy", View::text)? == Some("build");
-    }
+    let build = build_of(fields, tables)?;
 
     Ok(HostOptions {
         ports: ports::of_host(fields)?,
@@ -72,4 +68,14 @@ fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
     fields.unsupported(&extensions);
     deploy.unsupported(&extensions);
     deploy.unsupported(&[("placement", IGNORED), ("rollback_config", IGNORED)]);
+}
+
+/// Reads `build`, together with the keys that say when it is used.
+pub(super) fn build_of(fields: &Fields<'_>, tables: &Tables<'_>) -> Result<Option<Build>> {
+    let mut build = fields.maybe("build", |view| build::read(view, tables))?;
+    if let Some(build) = &mut build {
+        build.is_only_source = fields.get("image").is_none();
+        build.always = fields.maybe("pull_policy", View::text)? == Some("build");
+    }
+    Ok(build)
 }

@@ -61,10 +61,7 @@ pub(crate) fn convert(
         networks: tables.networks.used(),
         secrets: tables.secrets.secrets(),
         configs: tables.configs.configs(),
-        commit: String::new(),
-        untouched: Vec::new(),
-        prune: false,
-        allow_dip: false,
+        ..StackSpec::default()
     };
     Ok((spec, services))
 }

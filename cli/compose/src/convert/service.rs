@@ -97,8 +97,8 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     let mut host = HostOptions::default();
     if view.on_host() {
         host = host::options(&fields, tables)?;
-    } else if let (None, Some(view)) = (&image, &build) {
-        host.build = Some(super::build::read(view, tables)?);
+    } else if image.is_none() || view.notes.dialect == Dialect::Compose {
+        host.build = host::build_of(&fields, tables)?;
     } else {
         host.is_built_elsewhere = build.is_some();
     }
@@ -155,6 +155,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     spec.task.container.image = match (&image, &host.build) {
         (None, Some(_)) if view.on_host() => built_image(stack, &key.text),
         (None, Some(_)) => format!("cluster.local/{}", built_image(stack, &key.text)),
+        (Some(_), Some(_)) => self::image(image.as_ref(), None, key, view)?,
         _ => self::image(image.as_ref(), build.as_ref(), key, view)?,
     };
     Ok(Service {

@@ -18,7 +18,7 @@ pub(super) struct Names {
 
 /// What happened to one object.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Event {
+pub(crate) struct Event {
     pub(super) time: Timestamp,
     noun: &'static str,
     what: &'static str,
@@ -107,6 +107,27 @@ impl Event {
             detail,
             version: event.version,
             actor: event.actor.clone(),
+        })
+    }
+
+    /// Returns the name of the service, if the event is about one or about its task.
+    pub(crate) fn service(&self) -> Option<&str> {
+        match self.noun {
+            "service" => Some(&self.name),
+            "task" => self.name.rsplit_once('.').map(|(service, _)| service),
+            _ => None,
+        }
+    }
+
+    /// Returns it with the keys of `docker compose events --json`.
+    pub(crate) fn for_compose(&self, service: &str) -> Value {
+        json!({
+            "time": self.time,
+            "type": self.noun,
+            "service": service,
+            "id": self.id,
+            "action": self.what,
+            "attributes": { "name": self.name, "detail": self.detail },
         })
     }
 
@@ -211,6 +232,9 @@ fn service(of: &Service) -> String {
     }
     if let Some(wait) = &of.waiting {
         detail.push_str(&format!(", waiting: {}", wait.message));
+    }
+    if let Some(kind) = of.suspended() {
+        detail.push_str(&format!(", {kind}"));
     }
     if of.removing {
         detail.push_str(", removing");

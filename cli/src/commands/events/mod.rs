@@ -57,6 +57,17 @@ pub(crate) fn of_host(
     follow((Some(journal), None), &selection, show, |_| Ok(()))
 }
 
+/// Works like [`of_host`], for the events of a cluster.
+pub(crate) fn of_cluster(
+    client: Client,
+    since: Option<&str>,
+    until: Option<&str>,
+    show: impl Fn(&cluster_event::Event) -> Result<(), Failure>,
+) -> Outcome {
+    let selection = Selection::parse(&[], since, until, &Zoned::now())?;
+    follow((None, Some(client)), &selection, |_| Ok(()), show)
+}
+
 fn follow(
     (mut journal, client): (Option<EventReader>, Option<Client>),
     selection: &Selection,

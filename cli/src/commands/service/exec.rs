@@ -93,6 +93,7 @@ pub(crate) fn exec(mut args: Args, invocation: &Invocation) -> Outcome {
         privileged: args.privileged,
         size: window().filter(|_| args.tty),
         debug_image: String::new(),
+        detach: false,
     };
     run_session(&invocation.client()?, spec, None, &invocation.caller)
 }

@@ -30,6 +30,15 @@ pub(crate) struct ChangedService {
     pub(super) before: Option<Timestamp>,
 }
 
+impl ChangedService {
+    /// Describes a change from the service as it was `before`.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn new(before: &Service, service: Service) -> Self {
+        let before = before.rollout.as_ref().map(|rollout| rollout.started_at);
+        ChangedService { service, before }
+    }
+}
+
 /// Changes the spec of a service. Repeats that if another client has changed it meanwhile.
 pub(crate) fn change(
     client: &Client,

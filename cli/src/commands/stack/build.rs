@@ -1,10 +1,11 @@
-//! Builds the images of a stack's services that have `build` and no `image`, and pushes them to the
-//! cluster. They get no names on this host, where another deployment could use or move those.
+//! Builds the images of a stack's services, and pushes them to the cluster. They get no names on
+//! this host, where another deployment could use or move those.
 
 use std::collections::BTreeMap;
 
-use compose::{Project, Service};
+use compose::{Project, Service, built_image};
 use engine::{Platform, Reference};
+use model::image::CLUSTER_PREFIX;
 use model::pinning::pin;
 use model::{BuildSpec, StackSpec};
 
@@ -12,6 +13,7 @@ use crate::commands::compose::build_images::{BuildOptions, Naming, build_all, re
 use crate::commands::image::upload;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
+use crate::registry::keep_image;
 
 /// Builds on this host, and puts the ID of each image into the spec. For a plan, nothing is pushed.
 pub(crate) fn build(
@@ -47,13 +49,16 @@ pub(crate) fn build(
             &image.id,
             &[model::Platform { os, architecture }],
         );
-        pinned.insert(name, spec.task.container.image.clone());
+        pinned.insert(name, spec.clone());
     }
 
     for spec in &mut stack.services {
+        if let Some(builder) = pinned.get(&spec.task.container.image) {
+            keep_image(spec, builder);
+        }
         for mount in &mut spec.task.container.mounts {
-            if let Some(image) = mount.image().and_then(|name| pinned.get(name)) {
-                mount.source.clone_from(image);
+            if let Some(builder) = mount.image().and_then(|name| pinned.get(name)) {
+                mount.source.clone_from(&builder.task.container.image);
             }
         }
     }
@@ -71,13 +76,10 @@ pub(crate) fn describe(project: &Project, stack: &StackSpec) -> Result<Vec<Build
         let described = remote::build::describe(&request)
             .map_err(|error| format!("service {}: {error}", service.name))?;
 
-        let spec = stack
-            .services
-            .iter()
-            .find(|spec| spec.name == service.spec.name);
+        let image = built_image(&stack.name, &service.name);
         builds.push(BuildSpec {
             service: service.spec.name.clone(),
-            image: spec.map(|spec| spec.task.container.image.clone()),
+            image: Some(format!("{CLUSTER_PREFIX}{image}")),
             ..described
         });
     }

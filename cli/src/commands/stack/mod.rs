@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 pub(crate) mod build;
+pub(crate) mod build_or_pull;
 mod config;
 mod deploy;
 pub(crate) mod down;

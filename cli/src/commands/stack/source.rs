@@ -11,11 +11,14 @@ use model::{ServiceSpec, StackSpec};
 use remote::{Caller, FileArgument, ProjectFiles, ProjectUse, StackFiles, compose_files};
 use tonic::Code;
 
+use super::build_or_pull::{self, Builds};
 use super::files::{DataFiles, Sender};
 use crate::arguments::reach::Reach;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
-use crate::registry::{RegistryArgs, Resolve, keep_mounted_versions, keep_version, resolve};
+use crate::registry::{
+    RegistryArgs, Resolve, keep_image, keep_mounted_versions, keep_version, resolve,
+};
 
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
@@ -75,6 +78,8 @@ pub(crate) struct Selection<'a> {
     pub(crate) services: &'a [String],
     /// Whether the services that these depend on are left as they are.
     pub(crate) no_deps: bool,
+    /// Which of the services with `build` are built.
+    pub(crate) builds: Builds,
     /// Whether the folders are sent that were too large for `compose adopt`.
     pub(crate) sends_adopted: bool,
     /// Whether a single server mounts the folders of the project themselves.
@@ -215,11 +220,21 @@ impl DeployOptions {
     ) -> Result<StackSpec, Failure> {
         let mut spec = files.stack.clone();
         let mut sources = files.sources.clone();
-        selection.narrow(&mut spec, &mut sources)?;
         let running = running(client, &spec.name)?;
+        build_or_pull::decide(
+            &mut spec,
+            &mut sources,
+            &running,
+            selection.builds,
+            invocation,
+        )?;
+        selection.narrow(&mut spec, &mut sources)?;
         super::host_objects::attach(&mut spec, client, invocation)?;
         if self.resolve_image.is_none() {
             keep_versions(&mut spec, &sources, &running, invocation)?;
+        }
+        if selection.builds == Builds::Never {
+            keep_built(&mut spec, &mut sources, &running)?;
         }
         self.provide_images(&mut spec, &sources, &running, is_plan, invocation)?;
         spec.commit = invocation
@@ -242,6 +257,35 @@ impl DeployOptions {
         };
         sender.send(&mut spec, files)?;
         Ok(spec)
+    }
+
+    /// Builds or looks up the image of one service, and returns its exact name.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn provide_image(
+        &self,
+        mut loaded: compose::Loaded,
+        service: &str,
+        builds: Builds,
+        invocation: &Invocation,
+    ) -> Result<String, Failure> {
+        let selection = Selection {
+            services: &[service.to_owned()],
+            no_deps: true,
+            ..Selection::default()
+        };
+        selection.narrow(&mut loaded.stack, &mut loaded.sources)?;
+        build_or_pull::decide(
+            &mut loaded.stack,
+            &mut loaded.sources,
+            &[],
+            builds,
+            invocation,
+        )?;
+        self.provide_images(&mut loaded.stack, &loaded.sources, &[], false, invocation)?;
+
+        let mut services = loaded.stack.services.into_iter();
+        let own = services.find(|spec| spec.task.pre_start.is_none());
+        Ok(own.expect("it was selected").task.container.image)
     }
 
     /// Builds images, or finds out what their names mean now, and puts the results into the spec.
@@ -309,6 +353,30 @@ fn keep_versions(
         }
         if !mounts_own {
             keep_mounted_versions(service, running)?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives the services that would be built the images that they run, and takes their `build` out.
+fn keep_built(
+    spec: &mut StackSpec,
+    sources: &mut compose::Project,
+    running: &[ServiceSpec],
+) -> Result<(), Failure> {
+    for source in &mut sources.services {
+        if source.host.build.take().is_none() {
+            continue;
+        }
+        let has_name = |service: &ServiceSpec| service.name == source.spec.name;
+        let known = running.iter().find(|one| has_name(one)).ok_or_else(|| {
+            format!(
+                "service {} has no image yet; leave out --no-build",
+                source.name
+            )
+        })?;
+        for service in spec.services.iter_mut().filter(|one| has_name(one)) {
+            keep_image(service, known);
         }
     }
     Ok(())

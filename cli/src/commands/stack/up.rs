@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use api::v1::planned_change::What;
 use api::v1::{CountRequestsReply, DeployStackReply, GetStackRequest};
 use client::Client;
-use model::StackSpec;
 use model::http::Site;
+use model::{StackSpec, StartMode};
 use orchestrator::release::{self, GoodDeployment};
 use remote::Hangup;
 use waiting::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
@@ -90,7 +90,8 @@ pub(crate) fn deploy_and_wait(
     invocation: &Invocation,
 ) -> Outcome {
     let name = spec.name.clone();
-    let is_watched = !wait.detach && spec.services.iter().any(Site::is_served);
+    let is_started = spec.start() != StartMode::Nothing;
+    let is_watched = !wait.detach && is_started && spec.services.iter().any(Site::is_served);
     let hosts = scope::names(&spec.services);
     let services: Vec<String> = spec
         .services

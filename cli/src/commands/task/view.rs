@@ -219,6 +219,10 @@ pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Times
         ("Finishing".to_owned(), task.status.at)
     } else if let Some(since) = task.draining_since.filter(|_| task.is_live()) {
         ("Draining".to_owned(), since)
+    } else if task.is_live() && task.status.paused {
+        ("Paused".to_owned(), task.status.at)
+    } else if let Some(code) = task.status.exit_code.filter(|_| task.keeps_container) {
+        (format!("Exited ({code})"), task.status.at)
     } else {
         (state, task.status.at)
     };

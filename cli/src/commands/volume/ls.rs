@@ -160,12 +160,7 @@ fn show_cluster(
         }
         report_problems(&engine)?;
     }
-    volumes.sort_by_cached_key(|volume| (natural(&volume.name), natural(&volume.node)));
-    print(&listing(
-        &volumes.iter().map(cluster_row).collect::<Vec<_>>(),
-        &IN_CLUSTER,
-        args.format.as_deref(),
-    )?)?;
+    print(&cluster_table(&mut volumes, args.format.as_deref())?)?;
     volumes
         .iter()
         .flat_map(|volume| &volume.problems)
@@ -174,6 +169,16 @@ fn show_cluster(
         crate::cluster_volumes::warn_of_undone(volume);
     }
     Ok(0)
+}
+
+/// Sorts volumes of a cluster, and returns their table.
+pub(crate) fn cluster_table(
+    volumes: &mut [VolumeSummary],
+    format: Option<&str>,
+) -> Result<String, Failure> {
+    volumes.sort_by_cached_key(|volume| (natural(&volume.name), natural(&volume.node)));
+    let rows: Vec<Value> = volumes.iter().map(cluster_row).collect();
+    listing(&rows, &IN_CLUSTER, format)
 }
 
 fn cluster_row(volume: &VolumeSummary) -> Value {

@@ -66,6 +66,11 @@ impl Autoscaler {
         let Some(ServiceMode::Replicated(mode)) = &service.spec.mode else {
             return None;
         };
+        if service.suspension.is_some() {
+            self.samples.clear();
+            return None;
+        }
+
         let from = mode.replicas;
         let cooldown = match scale.cooldown_ms {
             0 => COOLDOWN,

@@ -39,7 +39,7 @@ use std::sync::Arc;
 
 use model::template::TemplateValues;
 use model::{
-    DataAccess, DataClaim, Node, Service, ServiceMode, ServiceSpec, Task, TaskSpec,
+    DataAccess, DataClaim, Node, Service, ServiceMode, ServiceSpec, SuspensionKind, Task, TaskSpec,
     anonymous_volume,
 };
 use spec::mount::normal;
@@ -253,6 +253,11 @@ pub(crate) fn slot_count(service: &Service) -> u64 {
 /// Whether scaling has removed a slot. The first one still counts in a service without replicas.
 pub(crate) fn is_scaled_away(service: &Service, slot: u64) -> bool {
     slot > slot_count(service).max(1)
+}
+
+/// Whether a slot has no container and gets none, so that its volumes may be removed.
+fn is_vacated(service: &Service, slot: u64) -> bool {
+    is_scaled_away(service, slot) || service.suspended() == Some(SuspensionKind::Removed)
 }
 
 /// The ID of the node that has the data of a claim. A host that has joined the cluster again has a

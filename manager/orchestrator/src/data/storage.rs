@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use model::{DataClaim, MountSpec, Node, NodeStorage, Service, ServiceSpec};
 use store::{Change, View};
 
-use super::{expand, has_placeholder, is_path, is_scaled_away, slot_count, with_spec};
+use super::{expand, has_placeholder, is_path, is_vacated, slot_count, with_spec};
 
 /// The number of slots whose paths nodes look for, if each slot has a path of its own.
 const MAX_SLOTS: u64 = 256;
@@ -68,7 +68,7 @@ pub fn report(view: &View, node_id: &str, storage: Option<NodeStorage>) -> Vec<C
             && !has_placeholder(&claim.source)
             && node.lacks_volume(&claim.source)
             && (view.services().named(&claim.service_name))
-                .is_none_or(|service| is_scaled_away(service, claim.slot))
+                .is_none_or(|service| is_vacated(service, claim.slot))
     };
     let ended = view.claims_on(node_id).filter(|claim| has_ended(claim));
     let mut changes: Vec<Change> = ended.map(|claim| Change::remove(&**claim)).collect();

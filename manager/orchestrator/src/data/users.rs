@@ -10,7 +10,7 @@ use model::{
 use store::View;
 
 use super::{
-    claims_of_slot, expand, is_active, is_scaled_away, mounts, mounts_of, mounts_with_pod, node_of,
+    claims_of_slot, expand, is_active, is_vacated, mounts, mounts_of, mounts_with_pod, node_of,
     own_claim, pod_slots, slot_count, spec_of, user_of,
 };
 
@@ -40,13 +40,15 @@ impl User<'_> {
     pub(crate) fn should_run(&self) -> bool {
         !self.service.spec.is_job()
             && !self.service.removing
+            && !self.service.is_stopped()
             && self.slot <= slot_count(self.service)
     }
 
-    /// Whether scaling has removed it, and its last task has ended. Only its data is left.
+    /// Whether scaling or `compose rm` has removed it, and its last task has ended. Only its data
+    /// is left.
     pub(crate) fn has_ended(&self, view: &View) -> bool {
         let mut tasks = view.tasks_of(&self.service.id);
-        is_scaled_away(self.service, self.slot)
+        is_vacated(self.service, self.slot)
             && tasks.all(|task| task.slot != self.slot || task.status.state().is_final())
     }
 

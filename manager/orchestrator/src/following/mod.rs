@@ -118,7 +118,9 @@ impl TaggedService {
         let container = &service.spec.task.container;
         let (image, digest) = container.image.split_once('@')?;
         let has_tag = repository(image) != image && !image.starts_with(CLUSTER_PREFIX);
-        if !has_tag || service.removing || service.spec.is_one_off() {
+        // An update would start a service that the operator has stopped.
+        let is_idle = service.removing || service.suspension.is_some();
+        if !has_tag || is_idle || service.spec.is_one_off() {
             return None;
         }
 

@@ -73,6 +73,19 @@ pub(super) fn dependency_status(
             ..unmet(0, "(no such service)".to_owned())
         };
     };
+    // The operator has started the service without this one, as with `up --no-deps`. A job that was
+    // stopped has not done its work, though.
+    let was_suspended = on
+        .suspension
+        .is_some_and(|suspension| suspension.since <= since);
+    if was_suspended && condition != DependencyCondition::CompletedSuccessfully {
+        return DependencyStatus {
+            is_met: true,
+            is_enough: true,
+            ..unmet(on.revision, "(stopped)".to_owned())
+        };
+    }
+
     let tasks = Slots::of(view, &on.id);
     let count = match condition {
         DependencyCondition::Started => started(view, on, &tasks),
@@ -80,7 +93,10 @@ pub(super) fn dependency_status(
         DependencyCondition::CompletedSuccessfully => completed(view, on, &tasks),
     };
     let (moving, stands) = rollout(on, since);
-    let text = format!("{}/{}", count.have, count.want);
+    let mut text = format!("{}/{}", count.have, count.want);
+    if on.is_stopped() {
+        text += " (stopped)";
+    }
     DependencyStatus {
         is_met: count.is_enough() && moving.is_none(),
         is_enough: count.is_enough(),
@@ -369,10 +385,11 @@ fn is_copying_for(view: &View, service: &Service) -> bool {
     })
 }
 
-/// Whether a dependency can't recover by itself: a slot was given up, or it has stopped waiting for
-/// its own dependencies.
+/// Whether a dependency can't recover by itself: it is stopped, a slot was given up, or it no
+/// longer waits for its own dependencies.
 fn has_failed(view: &View, on: &Service, tasks: &Slots<'_>) -> bool {
-    on.waiting.as_ref().is_some_and(|wait| wait.expired)
+    on.is_stopped()
+        || on.waiting.as_ref().is_some_and(|wait| wait.expired)
         || tasks.iter().any(|slot| {
             SlotTasks::of(slot)
                 .newest

@@ -13,7 +13,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use model::key::Resource;
-use model::{BuildSpec, DeployKey, ProjectFiles, ServiceSpec, StackSpec};
+use model::{BuildSpec, DeployKey, ProjectFiles, Service, ServiceSpec, StackSpec};
 use spec::Timestamp;
 use store::View;
 
@@ -301,11 +301,11 @@ pub fn check_run(
     check_quotas(view, key, &stack_with(job))?;
     // Somebody with more rights may have deployed the service.
     let mut spec = stack_with(service);
-    // The job publishes no ports, so it can end up on other networks than the service.
-    spec.services.push(ServiceSpec {
-        endpoint: job.endpoint.clone(),
-        ..service.clone()
-    });
+    // The job has the options of the command. Its ports may also lead it to other networks.
+    let mut with_options = service.clone();
+    with_options.endpoint.clone_from(&job.endpoint);
+    with_options.task.container.clone_from(&job.task.container);
+    spec.services.push(with_options);
     let mut missing = missing(view, key, &spec);
     if !allows(key, ALLOWANCE) {
         missing.insert(ALLOWANCE.to_owned(), "`compose run`".to_owned());
@@ -319,6 +319,22 @@ pub fn check_run(
         return Err(KeyError::TooManyOneOffs);
     }
     Ok(())
+}
+
+/// Checks whether a key may start or restart services of its stack. Somebody with more rights may
+/// have deployed them.
+pub fn check_start(view: &View, key: &DeployKey, services: &[&Service]) -> Result<(), KeyError> {
+    let spec = StackSpec {
+        name: key.stack.clone(),
+        services: services.iter().map(|known| known.spec.clone()).collect(),
+        ..StackSpec::default()
+    };
+    let missing = missing(view, key, &spec);
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        Err(KeyError::Missing(missing))
+    }
 }
 
 /// Checks whether a key may push an image with this name to the cluster.

@@ -64,6 +64,8 @@ struct PendingTask<'a> {
     slot: u64,
     /// The node that it must be on; empty for any.
     bound: &'a str,
+    /// The node that has the container that it starts again, if there is one.
+    preferred: Option<&'a str>,
 }
 
 /// The decision for a task.
@@ -275,7 +277,13 @@ impl Scheduler {
         let replaced = self.replaced(view, group, pending_tasks);
         let mut decisions: Vec<Option<Decision>> = pending_tasks
             .iter()
-            .map(|pending| (!pending.bound.is_empty()).then(|| self.bound(group, pending)))
+            .map(|pending| {
+                if !pending.bound.is_empty() {
+                    return Some(self.bound(group, pending));
+                }
+                let place = self.preferred_place(group, pending)?;
+                Some(self.assign(group, pending, place))
+            })
             .collect();
 
         if decisions.iter().any(Option::is_none) {
@@ -338,6 +346,15 @@ impl Scheduler {
         };
         let why = refused.unwrap_or_default();
         Decision::Wait(Arc::from(format!("its node is not suitable ({why})")))
+    }
+
+    /// Returns the place of the node that a task prefers, if that can run it.
+    fn preferred_place(&self, group: &Group, pending: &PendingTask<'_>) -> Option<usize> {
+        let place = self.node_set.find(pending.preferred?)?;
+        let node = self.node_set.at(place);
+        let refused =
+            refusal(STATIC_FILTERS, group, node).or_else(|| refusal(CAPACITY_FILTERS, group, node));
+        refused.is_none().then_some(place)
     }
 
     fn assign(&mut self, group: &Arc<Group>, pending: &PendingTask<'_>, place: usize) -> Decision {
@@ -423,6 +440,7 @@ impl<'a> PendingTask<'a> {
             id: &task.id,
             slot: task.slot,
             bound: &task.node_id,
+            preferred: task.resumes.as_ref().map(|kept| kept.node_id.as_str()),
         }
     }
 }

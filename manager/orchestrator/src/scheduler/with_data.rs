@@ -97,8 +97,10 @@ impl<'a> DataPlacement<'a> {
         };
         let place = match home {
             Home::With(node_id, _) => choose(Some(node_id)),
-            _ => nearby
-                .and_then(|other| choose(Some(&other.node_id)))
+            _ => pending[0]
+                .preferred
+                .and_then(|node_id| choose(Some(node_id)))
+                .or_else(|| choose(Some(&nearby?.node_id)))
                 .or_else(|| choose(None)),
         };
         let place = place.or_else(|| {

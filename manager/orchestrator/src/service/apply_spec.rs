@@ -12,6 +12,7 @@ use super::revision;
 use super::rollback::unfinished;
 use super::rolling::new_rollout;
 use super::slots::{SlotTasks, Slots, is_runnable};
+use super::suspension;
 use crate::plan::Ids;
 use crate::{allocator, author, restart};
 
@@ -33,16 +34,44 @@ pub struct AppliedSpec {
 impl AppliedSpec {
     /// Lets its rollout replace all tasks without an approval, as a rollback must.
     pub(crate) fn skip_canaries(&mut self) {
-        if holding(&self.service).is_none() {
+        if holding(&self.service).is_some() {
+            self.edit_rollout(|rollout| rollout.approved = true);
+        }
+    }
+
+    /// Gives the tasks that it replaces this time to stop, in milliseconds.
+    pub(crate) fn set_stop_timeout(&mut self, timeout_ms: Option<u64>) {
+        if self.replaces_tasks && timeout_ms.is_some() {
+            self.edit_rollout(|rollout| rollout.stop_timeout_ms = timeout_ms);
+        }
+    }
+
+    /// Changes the service further, in the same transaction.
+    pub(crate) fn edit(&mut self, edit: impl FnOnce(&mut Service)) {
+        let before = self.service.clone();
+        edit(&mut self.service);
+        if self.service == before {
             return;
         }
-        let held = Change::update(self.service.clone());
-        if let Some(change) = self.changes.iter_mut().find(|change| **change == held)
-            && let Some(rollout) = &mut self.service.rollout
-        {
-            rollout.approved = true;
-            *change = Change::update(self.service.clone());
+
+        self.only_credentials = false;
+        let creation = Change::create(before.clone());
+        let update = Change::update(before);
+        let service = self.service.clone();
+        if let Some(change) = self.changes.iter_mut().find(|change| **change == creation) {
+            *change = Change::create(service);
+        } else {
+            self.changes.retain(|change| *change != update);
+            self.changes.push(Change::update(service));
         }
+    }
+
+    fn edit_rollout(&mut self, edit: impl FnOnce(&mut Rollout)) {
+        self.edit(|service| {
+            if let Some(rollout) = &mut service.rollout {
+                edit(rollout);
+            }
+        });
     }
 }
 
@@ -52,6 +81,8 @@ impl AppliedSpec {
 /// neither. New registry credentials replace no task, and the old ones are kept if none are given.
 /// If ports are published on every node, tasks are attached to a network through which they can be
 /// reached. The number of replicas that the autoscaler chose is kept within its limits.
+///
+/// A service that is stopped or paused is started by a change, because nothing else would prove it.
 ///
 /// Applying the same specification again resumes a paused rollout, and a gate that has timed out.
 /// It also accepts an automatic rollback, which then no longer counts as a failure. Tasks that have
@@ -161,6 +192,7 @@ fn update(
         service.previous = Some(Box::new(before(known, &spec)));
         service.spec = spec;
         service.generation += 1;
+        suspension::resume(&mut service);
         let revises = !revision::is_same(&known.spec, &service.spec);
         if revises {
             changes.extend(revise(view, known, &mut service, now));

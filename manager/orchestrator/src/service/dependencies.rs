@@ -14,7 +14,7 @@ pub(super) fn restart_with_dependency(draft: &mut Draft<'_, '_>) -> bool {
             RolloutState::Paused | RolloutState::RollbackPaused
         )
     });
-    if draft.service.spec.is_job() || waits_for_a_person {
+    if draft.service.spec.is_job() || draft.service.suspension.is_some() || waits_for_a_person {
         return false;
     }
     let dependencies = &draft.service.spec.depends_on;

@@ -89,6 +89,11 @@ impl<'a, 'i> Draft<'a, 'i> {
         self.created.push(task);
     }
 
+    /// Returns the tasks that this plan creates.
+    pub(super) fn created_mut(&mut self) -> &mut [Task] {
+        &mut self.created
+    }
+
     /// Creates a new revision from the service's current specification.
     pub(super) fn revise(&mut self) {
         let number = revision::next_number(self.view, &self.service);

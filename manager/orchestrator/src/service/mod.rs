@@ -17,6 +17,7 @@
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
 //!   revision. `proof` has what a release must show before it replaces the old one.
 //! - `releases` holds new tasks back for a snapshot, and keeps a rollback from running old jobs.
+//! - `suspension` stops and pauses services, and starts their containers again.
 //! - `draft` collects the changes.
 //!
 //! All state is in the service and its tasks, so that a new leader continues where the old one
@@ -47,6 +48,7 @@ mod rules;
 pub(crate) mod runs;
 mod slot;
 pub(crate) mod slots;
+pub(crate) mod suspension;
 #[cfg(test)]
 mod tests;
 
@@ -93,14 +95,17 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
         one_off::reconcile(&mut draft, &slots);
         return draft.plan();
     }
-    if yields_to_rollback(&mut draft, &slots) {
+    suspension::pause(&mut draft, &slots);
+    if yields_to_rollback(&mut draft, &slots) || suspension::stop(&mut draft, &slots) {
         return draft.plan();
     }
     if dependencies::restart_with_dependency(&mut draft) {
         return draft.plan();
     }
     rerun::end_if_complete(&mut draft);
-    runs::start_due(&mut draft, &slots);
+    if known.suspension.is_none() {
+        runs::start_due(&mut draft, &slots);
+    }
     let (open, message) = check_gate(&mut draft);
     if open && !starts_nothing(&draft.service) {
         releases::advance(
@@ -120,7 +125,8 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
         _ => Gate::Closed(&message),
     };
     // If something can't be allocated, tasks are created anyway, because they show the reason.
-    let may_grow = is_allocated || !draft.service.error.is_empty();
+    let may_grow = (is_allocated || !draft.service.error.is_empty())
+        && !suspension::is_container_in_use(view, &slots);
     let rules = Rules::new(view, &draft.service, &slots, open, now);
     for task in slots.tasks() {
         if !slots::is_runnable(task) {
@@ -145,6 +151,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
         }
         None => {}
     }
+    suspension::hand_over_containers(&mut draft, &slots);
     if draft.is_empty() {
         let forgotten = reaper::forget(view, &draft.service, &slots, now);
         draft.remove(forgotten);
@@ -177,6 +184,9 @@ fn yields_to_rollback<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) -> bool 
 /// Checks the gate of a service that has something to start, and stores the result in the service.
 /// Returns whether the gate is open, and what it waits for.
 fn check_gate(draft: &mut Draft<'_, '_>) -> (bool, String) {
+    if draft.service.is_stopped() {
+        return (false, String::new());
+    }
     if starts_nothing(&draft.service) {
         return (draft.service.spec.depends_on.is_empty(), String::new());
     }

@@ -7,13 +7,16 @@
 //! The manager that serves the caller removes the job when the command has ended. If either of them
 //! is lost, [`reconcile`] does that a little later.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::pinning::repository;
 use model::{
-    CommandLine, EndpointMode, EndpointSpec, HealthCheck, OneOff, ReplicatedJob, Resources,
-    RestartCondition, RestartPolicy, STACK_LABEL, Service, ServiceMode, ServiceSpec, Task,
-    TaskState,
+    CommandLine, EndpointMode, EndpointSpec, HealthCheck, MountSpec, OneOff, PortSpec, PublishMode,
+    ReplicatedJob, Resources, RestartCondition, RestartPolicy, STACK_LABEL, Service, ServiceMode,
+    ServiceSpec, Task, TaskState,
 };
+use spec::security::CapabilityName;
 
 use super::draft::Draft;
 use super::slots::{NodeCondition, Slots, has_ended, node_condition, node_name};
@@ -40,6 +43,18 @@ pub struct Command {
     pub tty: bool,
     /// Whether it gets the caller's input.
     pub stdin: bool,
+    /// Replaces the image.
+    pub image: Option<String>,
+    /// Further labels of the container.
+    pub labels: BTreeMap<String, String>,
+    /// Further mounts. Each replaces that of the service at the same path.
+    pub mounts: Vec<MountSpec>,
+    /// Capabilities that are added, even if the service drops them.
+    pub cap_add: Vec<String>,
+    /// Capabilities that are dropped, even if the service adds them.
+    pub cap_drop: Vec<String>,
+    /// The ports that its node publishes for it.
+    pub ports: Vec<PortSpec>,
     /// What its node needs to know.
     pub one_off: OneOff,
 }
@@ -98,6 +113,23 @@ pub fn spec(service: &Service, command: Command, suffix: &str) -> ServiceSpec {
         test: vec!["NONE".to_owned()],
         ..HealthCheck::default()
     });
+    if let Some(image) = command.image {
+        // The caller must not choose what the credentials of the service fetch, or who gets them.
+        if repository(&image) != repository(&container.image) {
+            container.registry_auth = None;
+        }
+        container.image = image;
+    }
+    container.labels.extend(command.labels);
+    remove_capabilities(&mut container.cap_add, &command.cap_drop);
+    remove_capabilities(&mut container.cap_drop, &command.cap_add);
+    container.cap_add.extend(command.cap_add);
+    container.cap_drop.extend(command.cap_drop);
+    for mount in command.mounts {
+        container.mounts.retain(|own| own.target != mount.target);
+        container.mounts.push(mount);
+    }
+
     // Placeholders stand for the first replica of the service, not for this job.
     for mount in &mut container.mounts {
         let options = mount.driver_options.values_mut();
@@ -106,6 +138,11 @@ pub fn spec(service: &Service, command: Command, suffix: &str) -> ServiceSpec {
                 *text = expanded;
             }
         }
+    }
+
+    let mut ports = command.ports;
+    for port in &mut ports {
+        port.set_mode(PublishMode::Host);
     }
 
     let mut labels = service.spec.labels.clone();
@@ -120,10 +157,17 @@ pub fn spec(service: &Service, command: Command, suffix: &str) -> ServiceSpec {
         })),
         endpoint: EndpointSpec {
             mode: EndpointMode::Dnsrr.into(),
+            ports,
             ..EndpointSpec::default()
         },
         ..ServiceSpec::default()
     }
+}
+
+/// Removes capabilities from a list, however each is spelled.
+fn remove_capabilities(list: &mut Vec<String>, removed: &[String]) {
+    let parse = |name: &String| name.parse::<CapabilityName>().ok();
+    list.retain(|own| removed.iter().all(|name| parse(name) != parse(own)));
 }
 
 /// Creates the task of a command, and removes a command that nobody waits for any more.

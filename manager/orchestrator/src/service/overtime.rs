@@ -21,10 +21,19 @@ pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) 
         })
     };
     let reserve = reserve_time(draft, task).filter(|_| successor_serves && is_last_of_revision());
+    let is_outdated = task.revision != draft.service.revision;
+    let timeout_ms = draft
+        .service
+        .rollout
+        .as_ref()
+        .filter(|_| is_outdated)
+        .and_then(|rollout| rollout.stop_timeout_ms);
     StopPolicy {
-        is_outdated: task.revision != draft.service.revision,
-        allows_overtime: allows_overtime(draft, task),
+        is_outdated,
+        allows_overtime: timeout_ms.is_none() && allows_overtime(draft, task),
         reserved_until: reserve.map(|time| draft.now + time),
+        timeout_ms,
+        kills: false,
     }
 }
 

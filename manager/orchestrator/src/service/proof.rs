@@ -46,7 +46,7 @@ pub(crate) fn judging_sites(view: &View, service: &Service) -> BTreeMap<String, 
 
     services
         .into_iter()
-        .filter(|site| !site.removing)
+        .filter(|site| !site.removing && site.suspension.is_none())
         .filter_map(|site| Some((site.spec.name.clone(), trial::margin_of(&site.spec)?)))
         .collect()
 }

@@ -13,6 +13,7 @@ use super::rolling::{KeptSlot, continue_rollout};
 use super::rules::Rules;
 use super::slot::{initial_state, reconcile_slot};
 use super::slots::{SlotTasks, Slots, is_runnable, serves};
+use super::suspension::slots_with_container;
 use crate::data;
 use crate::rollout::Gate;
 
@@ -62,8 +63,9 @@ pub(super) fn reconcile<'a>(
     if may_grow && (taken.len() as u64) < replicas {
         let used: BTreeSet<u64> = taken.iter().map(|slot| slot[0].slot).collect();
         let missing = replicas - taken.len() as u64;
-        // Slots that have data return before new ones are added.
-        let with_data = data::slots_with_data(draft.view, &draft.service);
+        // Slots that have data or a stopped container return before new ones are added.
+        let mut with_data = data::slots_with_data(draft.view, &draft.service);
+        with_data.extend(slots_with_container(slots));
         let new = (1..).filter(|number| !with_data.contains(number));
         let numbers = with_data.iter().copied().chain(new);
         let free = numbers.filter(|number| !used.contains(number));

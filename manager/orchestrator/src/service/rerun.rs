@@ -135,7 +135,13 @@ pub(crate) fn awaited_owner<'a>(
                 .depends_on
                 .iter()
                 .any(|on| on.service == owner.spec.name);
-        working.count() as u64 >= data::slot_count(owner).max(is_needed.into())
+        // A sidecar that is stopped is not waited for either.
+        let wanted = if owner.is_stopped() {
+            0
+        } else {
+            data::slot_count(owner)
+        };
+        working.count() as u64 >= wanted.max(is_needed.into())
     };
 
     // The restore of another volume would interrupt the job.

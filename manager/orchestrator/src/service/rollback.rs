@@ -6,7 +6,7 @@ use spec::Timestamp;
 use store::{Change, View};
 
 use super::draft::Draft;
-use super::{releases, revision};
+use super::{releases, revision, suspension};
 
 /// Why the named service can't be rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +45,7 @@ pub fn roll_back(
     }
     let mut next = service.clone();
     next.generation += 1;
+    suspension::resume(&mut next);
     next.previous = Some(Box::new(service.spec.clone()));
     let mut changes = Vec::new();
     if let Some(rollout) = unfinished(service)

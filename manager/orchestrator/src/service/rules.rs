@@ -34,6 +34,8 @@ pub(super) struct Rules<'a> {
     pub(super) is_owner: bool,
     /// Whether the gate is open for the newest revision.
     open: bool,
+    /// Whether the service is stopped, so that its tasks are only prepared.
+    is_stopped: bool,
     /// Whether tasks of older revisions also wait at the gate.
     always: bool,
     /// Whether the service is being rolled back. The old revision has passed the gate before.
@@ -103,6 +105,7 @@ impl<'a> Rules<'a> {
             is_in_pod,
             is_owner,
             open,
+            is_stopped: service.is_stopped(),
             always: service.spec.gate.always,
             rolls_back,
             order: update_config(service).order(),
@@ -127,9 +130,8 @@ impl<'a> Rules<'a> {
 
     /// Whether the gate lets tasks of a revision start.
     pub(super) fn may_start(&self, revision: u64) -> bool {
-        self.open
-            || self.rolls_back
-            || (!self.always && revision != self.goal && self.has_started(revision))
+        let has_passed = !self.always && revision != self.goal && self.has_started(revision);
+        !self.is_stopped && (self.open || self.rolls_back || has_passed)
     }
 
     /// Whether a task of a revision was ever started.
@@ -307,6 +309,7 @@ fn without_connections(service: &Service, slots: &Slots<'_>) -> BTreeSet<u64> {
 fn was_started(task: &Task) -> bool {
     task.desired_state() == TaskState::Running
         || task.is_live()
+        || (task.keeps_container && task.has_run())
         || matches!(task.status.state(), TaskState::Complete | TaskState::Failed)
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{
     Config, Deployment, DeploymentOutcome, Network, PortSpec, ReleaseSnapshot, STACK_LABEL, Secret,
-    Service, ServiceSpec, Stack, StackSpec, UpdateOrder,
+    Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
 };
 use spec::Timestamp;
 use store::{Change, Transaction, View};
@@ -13,7 +13,7 @@ use store::{Change, Transaction, View};
 use super::validate::{check_name, check_names, check_no_project, check_ports};
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history, hooks,
-    node_bound, objects, outcome, records, selection, waves,
+    lifecycle, node_bound, objects, outcome, records, selection, waves,
 };
 use crate::plan::Ids;
 use crate::release::{Refusal, is_skipped, no_snapshot_warning};
@@ -415,6 +415,17 @@ fn deploy_service(
     if occasion.is_rollback {
         specified.skip_canaries();
     }
+    specified.set_stop_timeout(stack.stop_timeout_ms);
+    let start = match origin {
+        Origin::Asked | Origin::Adopted(_) => stack.start(),
+        Origin::Updated | Origin::Kept { .. } => StartMode::Changed,
+    };
+    lifecycle::start_on_deployment(
+        &mut specified,
+        known.map(|known| &**known),
+        start,
+        draft.now,
+    );
     draft
         .generations
         .insert(requested.name.clone(), specified.service.generation);

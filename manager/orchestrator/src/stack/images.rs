@@ -30,8 +30,8 @@ pub struct NewImage {
 /// # Errors
 /// [`StackError::Busy`] if the stack is being deployed, or one of the services has changed since
 /// its tag was checked. [`StackError::NoUpdates`] if that author is gone, and
-/// [`StackError::Service`] if it may not deploy what the update changes. Otherwise as
-/// [`deploy`](super::deploy()).
+/// [`StackError::Service`] if it may not deploy what the update changes, or if that is suspended.
+/// Otherwise as [`deploy`](super::deploy()).
 pub fn update_images(
     view: &View,
     stack: &Stack,
@@ -72,6 +72,13 @@ pub fn update_images(
         };
         check_rights(view, service, &changed, now)?;
         for other in changed.services {
+            let known = view.services().named(&other.name);
+            if known.is_some_and(|known| known.suspension.is_some()) {
+                return Err(StackError::Service(format!(
+                    "service `{name}` is not updated while `{}` is stopped or paused",
+                    other.name
+                )));
+            }
             updated.insert(other.name.clone(), other);
         }
     }

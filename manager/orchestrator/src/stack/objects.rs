@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
     Config, ConfigSpec, Deployment, Network, NetworkSpec, STACK_LABEL, Secret, SecretSpec, Service,
-    ServiceSpec, StackSpec,
+    ServiceSpec, StackSpec, StartMode,
 };
 use store::{Change, Kind, Stored, Table, View};
 
@@ -277,7 +277,12 @@ pub(super) fn uses_of_services(view: &View, counts: impl Fn(&Service) -> bool) -
 
 /// The part of a deployment that is stored: without secret or large contents.
 pub(super) fn kept(spec: &StackSpec) -> StackSpec {
-    let mut kept = spec.clone();
+    let mut kept = StackSpec {
+        start: StartMode::default().into(),
+        stop_timeout_ms: None,
+        keeps_existing: false,
+        ..spec.clone()
+    };
     for secret in &mut kept.secrets {
         secret.data.clear();
     }

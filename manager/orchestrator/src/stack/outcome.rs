@@ -170,7 +170,9 @@ pub(super) fn close(view: &View, deployment: &Deployment, now: Timestamp) -> Dep
         || (deployment.outcome() == DeploymentOutcome::Pending && has_sites);
     let runs = |requested: &ServiceSpec| {
         history::find_service(view, deployment, requested).is_some_and(|known| {
-            service::matches_spec(view, known, requested) && works(&status_of(known))
+            service::matches_spec(view, known, requested)
+                && known.suspension.is_none()
+                && works(&status_of(known))
         })
     };
 
@@ -351,10 +353,11 @@ fn works(status: &ServiceStatus) -> bool {
     status.converged && status.unproven.is_zero()
 }
 
-/// Returns the services of a deployment that the HTTP ingress serves.
+/// Returns the services of a deployment that the HTTP ingress serves, and that should answer.
 fn sites<'a>(view: &'a View, deployment: &'a Deployment) -> impl Iterator<Item = &'a Service> {
     let services = deployment.spec.services.iter();
     services
         .filter(|requested| Site::is_served(requested))
         .filter_map(|requested| history::find_service(view, deployment, requested))
+        .filter(|site| site.suspension.is_none())
 }

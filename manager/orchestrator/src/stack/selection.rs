@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{MountKind, ServiceSpec, StackSpec};
+use model::{MountKind, ServiceMode, ServiceSpec, StackSpec, SuspensionKind};
 use store::View;
 
 use crate::allocator::INGRESS;
@@ -33,15 +33,48 @@ pub(super) fn complete(view: &View, spec: &mut StackSpec) {
         if service == known.spec {
             spec.untouched.push(name.clone());
         }
-        // The managers attach this network themselves.
-        service
-            .task
-            .networks
-            .retain(|attached| attached.network != INGRESS);
-        spec.services.push(service);
+        spec.services.push(as_requested(service));
     }
     spec.services
         .sort_by(|one, other| one.name.cmp(&other.name));
+}
+
+/// Replaces the services of a request with `--no-recreate` by those that have containers. Only the
+/// number of their replicas follows the request.
+pub fn keep_existing(view: &View, spec: &mut StackSpec) {
+    let Some(stack) = view
+        .stacks()
+        .named(&spec.name)
+        .filter(|_| spec.keeps_existing)
+    else {
+        return;
+    };
+
+    for requested in &mut spec.services {
+        let known = view.services().named(&requested.name).filter(|known| {
+            known.stack_id == stack.id && known.suspended() != Some(SuspensionKind::Removed)
+        });
+        let Some(known) = known else {
+            continue;
+        };
+
+        let mut existing = as_requested(known.spec.clone());
+        if let (Some(ServiceMode::Replicated(own)), Some(ServiceMode::Replicated(asked))) =
+            (&mut existing.mode, &requested.mode)
+        {
+            own.replicas = asked.replicas;
+        }
+        *requested = existing;
+    }
+}
+
+/// Removes the network that the managers attach themselves.
+fn as_requested(mut service: ServiceSpec) -> ServiceSpec {
+    service
+        .task
+        .networks
+        .retain(|attached| attached.network != INGRESS);
+    service
 }
 
 fn share_files(service: &mut ServiceSpec, selected: &[ServiceSpec]) {

@@ -16,6 +16,7 @@ use crate::service::{remaining_slots, rerun, runs};
 use crate::{data, restart, rollout, stability};
 
 mod release;
+mod suspension;
 #[cfg(test)]
 mod tests;
 
@@ -161,6 +162,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         status.reasons.insert(0, ReasonKind::LastRun.with(why));
     }
     release::explain(view, service, &mut status);
+    suspension::explain(view, service, &mut status);
 
     if !status.converged {
         let wanted = if service.removing { 0 } else { status.wanted };

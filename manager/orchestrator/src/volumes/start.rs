@@ -59,7 +59,7 @@ fn has_run_again(
     name: &str,
     now: Timestamp,
 ) -> Result<bool, StepError> {
-    let Some(job) = find(view, name).filter(|job| job.rerun.is_some()) else {
+    let Some(job) = find(view, name).filter(|job| job.rerun.is_some() && !job.is_stopped()) else {
         return Ok(true);
     };
 
@@ -87,9 +87,9 @@ fn has_started(
 ) -> Result<bool, StepError> {
     let number = slot.number;
     let service = view.services().named(&slot.service);
-    let Some(service) =
-        service.filter(|service| !service.removing && number <= data::slot_count(service))
-    else {
+    let Some(service) = service.filter(|service| {
+        !service.removing && !service.is_stopped() && number <= data::slot_count(service)
+    }) else {
         return Ok(true);
     };
     let mut tasks: Vec<&Task> = view.tasks_of(&service.id).map(AsRef::as_ref).collect();

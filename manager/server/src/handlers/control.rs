@@ -10,8 +10,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    alerting, certificates, cluster, configs, diagnose, events, following, images, keys, networks,
-    nodes, overview, periodic, secrets, services, stacks, tasks, volumes, watch,
+    alerting, certificates, cluster, configs, diagnose, events, following, images, keys, lifecycle,
+    networks, nodes, overview, periodic, secrets, services, stacks, tasks, volumes, watch,
 };
 use crate::backup::scheduled;
 use crate::leader::requests;
@@ -303,6 +303,16 @@ impl Service for Control {
     ) -> Answer<DeployStackReply> {
         let id = request_id(&request)?;
         stacks::roll_back(&self.0, &id, None, request.into_inner())
+            .await
+            .map(Response::new)
+    }
+
+    async fn operate_services(
+        &self,
+        request: Request<OperateServicesRequest>,
+    ) -> Answer<StackView> {
+        let id = request_id(&request)?;
+        lifecycle::operate(&self.0, &id, None, request.into_inner())
             .await
             .map(Response::new)
     }

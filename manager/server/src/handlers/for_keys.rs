@@ -24,7 +24,7 @@ use super::find::find;
 use super::keys::{status, valid};
 use super::request::request_id;
 use super::while_leading::while_leading;
-use super::{certificates, diagnose, images, run, services, stacks, strip, tasks};
+use super::{certificates, diagnose, images, lifecycle, run, services, stacks, strip, tasks};
 use crate::access::not_for_keys;
 use crate::actor;
 use crate::budget::{Budget, RequestClass};
@@ -74,6 +74,7 @@ impl KeyApi {
             "Control/DeployStack" => self.unary(request, Self::deploy).await,
             "Control/CheckRights" => self.unary(request, Self::check_rights).await,
             "Control/RollbackStack" => self.unary(request, Self::roll_back).await,
+            "Control/OperateServices" => self.unary(request, Self::operate).await,
             "Control/SetMaintenance" => self.unary(request, Self::set_maintenance).await,
             "Control/CompareFiles" => self.unary(request, Self::compare_files).await,
             "Control/GetStack" => self.unary(request, Self::stack).await,
@@ -121,7 +122,12 @@ impl KeyApi {
         let is_one_of = |methods: &[&str]| methods.iter().any(|method| path.ends_with(method));
         let (work, limit) = if is_one_of(&["/DeployStack", "/CheckRights", "/CompareFiles"]) {
             (RequestClass::Deployment, api::MAX_MESSAGE_BYTES)
-        } else if is_one_of(&["/RollbackStack", "/SetMaintenance", "/QueryHistory"]) {
+        } else if is_one_of(&[
+            "/RollbackStack",
+            "/OperateServices",
+            "/SetMaintenance",
+            "/QueryHistory",
+        ]) {
             (RequestClass::Deployment, MAX_QUESTION_BYTES)
         } else {
             (RequestClass::Question, MAX_QUESTION_BYTES)
@@ -212,6 +218,19 @@ impl KeyApi {
             stacks::roll_back(&self.manager, &id, Some(&self.key.id), request),
         )
         .await
+    }
+
+    /// A key that may deploy could also scale its services to 0, so it may stop them.
+    async fn operate(self, request: Request<OperateServicesRequest>) -> Result<StackView, Status> {
+        let id = request_id(&request)?;
+        let mut request = request.into_inner();
+        keys::check_stack(&self.key, &request.stack, true).map_err(status)?;
+        request.stack = self.stack_id(&request.stack)?;
+
+        let work = lifecycle::operate(&self.manager, &id, Some(&self.key.id), request);
+        let mut stack = self.budget.pace(work).await?;
+        strip::stack_for_key(&self.key, &mut stack);
+        Ok(stack)
     }
 
     /// Makes a plan at once, and a deployment at the rate that the key's budget allows.

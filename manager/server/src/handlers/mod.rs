@@ -21,6 +21,7 @@ mod image_distribution;
 mod images;
 mod join_path;
 mod keys;
+mod lifecycle;
 mod membership;
 mod networks;
 mod node_view;

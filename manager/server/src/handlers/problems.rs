@@ -311,6 +311,9 @@ pub(super) fn status_of(
     problems: &Problems,
 ) -> ServiceStatus {
     let mut status = status::of(view, service, now);
+    if service.suspension.is_some() {
+        return status;
+    }
     if !status.converged {
         let downloads = problems.downloads_of(view, service).into_iter();
         status

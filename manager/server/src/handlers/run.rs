@@ -7,7 +7,7 @@ use api::v1::task_access::What;
 use api::v1::{ExecInput, ExecOutput, ExecSpec, RunOptions, TaskStreams};
 use model::{OneOff, Service, Task, TaskState};
 use orchestrator::service::{self, one_off};
-use orchestrator::{data, keys};
+use orchestrator::{check, data, keys};
 use store::View;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -43,6 +43,12 @@ pub(super) async fn run(
             "the first message must name the command",
         ));
     };
+    // The names of containers are shared by all stacks and projects of a node.
+    if key_id.is_some() && options.name.is_some() {
+        return Err(Status::permission_denied(
+            "a deploy key can't choose the name of a container; leave out --name",
+        ));
+    }
     let origin = spec.task.clone();
     let command = command(spec, options);
     let is_attached = command.one_off.attached;
@@ -87,10 +93,17 @@ fn command(spec: ExecSpec, options: RunOptions) -> one_off::Command {
         directory: given(spec.workdir),
         tty: spec.tty,
         stdin: spec.stdin,
+        image: options.image,
+        labels: options.labels.into_iter().collect(),
+        mounts: options.mounts,
+        cap_add: options.cap_add,
+        cap_drop: options.cap_drop,
+        ports: options.ports,
         one_off: OneOff {
             attached: !options.detach,
             rows: size.rows,
             columns: size.columns,
+            container_name: options.name,
             ..OneOff::default()
         },
     }
@@ -128,6 +141,12 @@ async fn create(
         }
         let checked = spec.task.container.config(&spec.task.resources);
         checked.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        // The settings of the service have passed this when they were deployed.
+        if !command.mounts.is_empty() || !command.ports.is_empty() {
+            let mut as_service = spec.clone();
+            as_service.task.one_off = None;
+            check::service(view, &as_service).map_err(Status::invalid_argument)?;
+        }
         let ids = &mut identity::new_id;
         let applied = service::apply_spec(view, None, spec, &origin.stack_id, now(), ids);
         job = applied.service;

@@ -59,6 +59,7 @@ pub(crate) async fn deploy(
         };
         let mut spec = spec.clone();
         stack::name_secrets(view, &mut spec, contents);
+        stack::keep_existing(view, &mut spec);
         keys::check_spec(view, key_id, &spec)?;
         if let Some(key) = key {
             set_author(view, key, &mut spec);

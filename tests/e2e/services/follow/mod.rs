@@ -134,15 +134,14 @@ fn a_commit_without_its_variables_or_its_file_is_refused() {
 }
 
 #[test]
-fn a_commit_that_a_stack_would_not_build_fails() {
+fn a_commit_is_built_also_if_its_service_has_an_image() {
     as_stack(
         r#"
         create_forge; push first; minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
         minictl follow now shop
 
         echo "    image: $IMAGE" >>compose.yaml; push second
-        refuses 'take `image` out' minictl follow now shop; prints first page
-        sed -i '$d' compose.yaml; push second; minictl follow now shop; prints second page"#,
+        minictl follow now shop; prints second page"#,
     );
 }
 

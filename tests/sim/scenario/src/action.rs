@@ -54,6 +54,10 @@ pub enum Action {
     RemoveStack(String),
     /// `service scale` of the service with this full name.
     Scale(String, u64),
+    /// `compose stop` in a stack, of this service.
+    Stop(String, &'static str),
+    /// `compose start` in a stack, of this service.
+    Start(String, &'static str),
     /// `compose up` of the project with this name.
     ProjectUp(String, Node, File),
     /// `compose run` of the service `tool`.

@@ -201,6 +201,7 @@ impl Generator {
 fn undone_by(verb: Verb) -> &'static [Verb] {
     match verb {
         Verb::ScaleToOne => &[Verb::ScaleToZero],
+        Verb::Start => &[Verb::Stop],
         Verb::Tidy => &[Verb::ProjectUp, Verb::ProjectRun, Verb::Run],
         Verb::Activate => &[Verb::Drain],
         Verb::Rejoin => &[Verb::Leave, Verb::RemoveNode, Verb::RestoreManagers],

@@ -175,7 +175,7 @@ pub struct Overlap {
 pub struct Service {
     /// What its tasks should be.
     pub template: Container,
-    /// How many tasks it should have.
+    /// How many tasks it should have; none while it is stopped.
     pub replicas: u64,
     /// Whether its volume is listed with a schedule for backups.
     pub has_backups: bool,

@@ -147,6 +147,8 @@ impl Operator {
             Verb::ScaleToZero => Action::Scale(format!("{name}_{}", file.writer), 0),
             Verb::ScaleToOne => Action::Scale(format!("{name}_{}", file.writer), 1),
             Verb::ScaleWeb => Action::Scale(format!("{name}_{WEB}"), 2),
+            Verb::Stop => Action::Stop(name, file.writer),
+            Verb::Start => Action::Start(name, file.writer),
             Verb::ProjectUp => Action::ProjectUp(name, running?, file),
             Verb::ProjectRun => Action::ProjectRun(name, running?, file),
             Verb::ProjectRollback => Action::ProjectRollback(name, running?, file),

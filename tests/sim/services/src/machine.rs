@@ -206,6 +206,7 @@ impl Machine {
                 });
             container.desired = task.desired_state();
             container.not_before = task.not_before;
+            container.status.paused = task.paused && is_live(&container.status);
             if container.desired > TaskState::Running {
                 container.told_at.get_or_insert(now);
             }
@@ -292,6 +293,7 @@ impl Container {
             });
         }
         match state {
+            _ if self.status.paused => None,
             TaskState::Assigned | TaskState::Accepted => Some(after(self.since, behaviour.step_ms)),
             TaskState::Preparing => Some(after(self.since, behaviour.pull_ms)),
             TaskState::Ready if self.desired == TaskState::Running => {
@@ -330,6 +332,9 @@ impl Container {
                     return self.end(TaskState::Rejected, None, "its data is missing", now);
                 }
                 self.status.anonymous_volumes.clone_from(&behaviour.volumes);
+                let kept = self.task.resumes.as_ref();
+                let kept = kept.filter(|kept| kept.node_id == self.task.node_id);
+                self.status.container_id = kept.map_or(&self.task.id, |kept| &kept.id).clone();
                 self.reach(TaskState::Ready, now);
             }
             TaskState::Ready => {
@@ -375,6 +380,7 @@ impl Container {
     fn end(&mut self, state: TaskState, code: Option<i32>, error: &str, now: Timestamp) {
         self.reach(state, now);
         self.status.routable = false;
+        self.status.paused = false;
         self.status.exit_code = code;
         error.clone_into(&mut self.status.error);
     }

@@ -111,6 +111,7 @@ impl Rules {
         }
         if desired > TaskState::Running && wanted <= TaskState::Running {
             nobody_sends(view, task, machines)?;
+            stops_after_dependents(view, task)?;
         }
         let told_to_run = desired == TaskState::Running && wanted < TaskState::Running;
         if told_to_run {
@@ -149,14 +150,15 @@ fn has_its_owners(view: &View, task: &Task) -> Result<(), Violation> {
 }
 
 /// A working task is only stopped when no node sends requests to it any more, as far as the leader
-/// knows. Tasks of a removed service are stopped together.
+/// knows. Tasks of a removed or stopped service are stopped together.
 fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), Violation> {
     let is_up = |id: &str| {
         let node = view.nodes().get(id);
         node.is_some_and(|node| node.status.state() == NodeState::Ready)
     };
     let service = view.services().get(&task.service_id);
-    if service.is_none_or(|service| service.removing || service.spec.is_job())
+    if service
+        .is_none_or(|service| service.removing || service.is_stopped() || service.spec.is_job())
         || !is_up(&task.node_id)
         || task.status.state() != TaskState::Running
     {
@@ -173,6 +175,31 @@ fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), Vio
         Some(machine) => Err(Violation::new(format!(
             "task {} is told to end ({}), and node {} sends to it",
             task.id, task.reason, machine.id
+        ))),
+    }
+}
+
+/// Of the services that are stopped, one that depends on another ends first, unless that is killed.
+fn stops_after_dependents(view: &View, task: &Task) -> Result<(), Violation> {
+    let is_stopped_in_order =
+        task.is_live() && task.keeps_container && task.stop_terms.is_some_and(|terms| !terms.kills);
+    let service = view.services().get(&task.service_id);
+    let Some(service) = service.filter(|_| is_stopped_in_order) else {
+        return Ok(());
+    };
+
+    let dependent = view.services_of(&service.stack_id).find(|other| {
+        let mut needed = other.spec.depends_on.iter();
+        let mut tasks = view.tasks_of(&other.id);
+        other.is_stopped()
+            && needed.any(|needed| needed.service == service.spec.name)
+            && tasks.any(|task| task.is_live() && task.is_wanted())
+    });
+    match dependent {
+        None => Ok(()),
+        Some(other) => Err(Violation::new(format!(
+            "task {} of {} is stopped before {}, which depends on it",
+            task.id, service.spec.name, other.spec.name
         ))),
     }
 }
@@ -357,11 +384,17 @@ fn fits(view: &View, task: &Task) -> Result<(), Violation> {
     Ok(())
 }
 
-/// When a task is started, the gate that let it start has been stored.
+/// When a task is started, its service is not stopped, and the gate that let it start is stored.
 fn may_start(view: &View, task: &Task) -> Result<(), Violation> {
     let Some(service) = view.services().get(&task.service_id) else {
         return Ok(());
     };
+    if service.is_stopped() {
+        return Err(Violation::new(format!(
+            "task {} is told to start, and service {} is stopped",
+            task.id, service.spec.name
+        )));
+    }
     if task.revision != service.revision || service.spec.gate.always {
         return Ok(());
     }

@@ -14,7 +14,7 @@ use crate::container::attach::AttachClient;
 use crate::container::exec::TrackedExec;
 use crate::container::lifecycle::operation::Operation;
 use crate::container::lifecycle::start::Started;
-use crate::container::lifecycle::{connect, create, process, remove, start, stop, update};
+use crate::container::lifecycle::{connect, create, process, remove, reuse, start, stop, update};
 use crate::container::stats::{Meter, ProcessTable, Stats};
 use crate::container::{Containers, exec, stats};
 use crate::error::{Error, Result};
@@ -75,6 +75,17 @@ impl Containers<'_> {
     /// it.
     pub fn create(&self, spec: &RunSpec) -> Result<Container> {
         let record = create::create(self.base, spec)?;
+        records::container(&self.base.layout, &self.base.runtime, record, &[])
+    }
+
+    /// Lets a container that has exited stand in for a new one with this request, which may only
+    /// differ in its name, labels, variables and the sources of its bind mounts. The container
+    /// keeps its ID, files, volumes and log, and is in the state `created` again.
+    ///
+    /// # Errors
+    /// [`Conflict`](crate::ErrorKind::Conflict) if it runs, or the name is taken.
+    pub fn reuse(&self, name: &str, spec: &RunSpec) -> Result<Container> {
+        let record = reuse::reuse(self.base, name, spec)?;
         records::container(&self.base.layout, &self.base.runtime, record, &[])
     }
 

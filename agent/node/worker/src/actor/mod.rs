@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::assigned_task::AssignedTask;
+use crate::actions::{persist, prepare, set_paused};
 use crate::assignments::Assignments;
 use crate::drain::{StopPlan, StopProgress};
 use crate::entry::Entry;
@@ -24,11 +24,6 @@ use crate::state::WorkerState;
 use crate::step::{Action, Desired, Observed, Step, step};
 use crate::{hooks, in_place};
 
-/// The pause before something that failed is tried again: doubled each time.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// How long others may take to learn that a task is not routable, before it is told to end.
-const DEROUTE: Duration = Duration::from_millis(500);
 /// How often to check whether a task that has ended is to be restarted in place.
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -144,6 +139,7 @@ impl Actor {
                 // The request may have been cancelled.
                 let _ = answer.send(container);
             }
+            Event::Paused(task, paused) => self.note_paused(&task, paused),
             Event::Stopping(task, progress) => self.stopping(&task, progress),
             Event::Listening(task, listening) => self.note_ports(&task, listening),
             Event::Done(task, action, result) => self.done(&task, action, result),
@@ -186,6 +182,7 @@ impl Actor {
                     desired: TaskState::Remove,
                     assigned: false,
                     draining: false,
+                    paused: false,
                     awaited_port: None,
                     awaits_hooks: false,
                 };
@@ -209,6 +206,7 @@ impl Actor {
             desired: task.desired_state(),
             assigned: true,
             draining: task.draining_since.is_some(),
+            paused: task.paused,
             awaited_port: None,
             awaits_hooks: false,
         };
@@ -257,6 +255,17 @@ impl Actor {
             Err(failure) => {
                 tracing::warn!(task, ?action, %failure, "a task can't go on");
                 entry.observed = Observed::Failed(failure.task_cause(), failure.to_string());
+            }
+        }
+        self.drive(task);
+    }
+
+    fn note_paused(&mut self, task: &str, paused: bool) {
+        if let Some(entry) = self.entries.get_mut(task) {
+            entry.busy = None;
+            if entry.wanted.assigned && entry.status.paused != paused {
+                entry.status.paused = paused;
+                self.state.report(task, &entry.status);
             }
         }
         self.drive(task);
@@ -496,13 +505,17 @@ impl Actor {
                 };
                 let state = self.state.clone();
                 self.jobs.spawn(async move {
-                    state.wait_acknowledged(&id, DEROUTE).await;
-                    stop.drain(&*executor).await;
-                    stop.run_hooks(&*executor).await;
-                    let may_go_on = |waited, program| stop.may_go_on(waited, program);
-                    let stop = || executor.stop(&stop.container, stop.grace, &may_go_on);
-                    let stopped = persist("stop a container", stop).await;
+                    let stopped = stop.run(&*executor, &state).await;
                     Event::Done(id, action, Ok(Some(stopped)))
+                });
+            }
+            Action::Pause | Action::Unpause => {
+                let Some(container) = container else {
+                    return;
+                };
+                let paused = action == Action::Pause;
+                self.jobs.spawn(async move {
+                    Event::Paused(id, set_paused(&*executor, &container, paused).await)
                 });
             }
             Action::Remove if !entry.touched => {
@@ -544,40 +557,10 @@ impl Actor {
     }
 }
 
-/// Pulls the image of a task and creates its container. Only the pull can be cancelled.
-async fn prepare(
-    executor: &dyn Executor,
-    assigned: &AssignedTask,
-    cancelled: oneshot::Receiver<()>,
-) -> Result<Container, Failure> {
-    tokio::select! {
-        biased;
-        pulled = executor.pull(assigned) => pulled?,
-        _ = cancelled => return Err(Failure::Interrupted("pulling an image")),
-    }
-    executor.prepare(assigned).await
-}
-
 /// An empty set of assignments.
 fn nothing() -> AssignmentsMessage {
     AssignmentsMessage {
         complete: true,
         ..AssignmentsMessage::default()
-    }
-}
-
-/// Tries until it succeeds.
-async fn persist<T, F: Future<Output = Result<T, Failure>>>(
-    what: &'static str,
-    attempt: impl Fn() -> F,
-) -> T {
-    let mut pause = FIRST_PAUSE;
-    loop {
-        match attempt().await {
-            Ok(done) => return done,
-            Err(failure) => tracing::warn!(%failure, "can't {what}; it is tried again"),
-        }
-        sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
     }
 }

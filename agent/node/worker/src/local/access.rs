@@ -1,4 +1,4 @@
-//! Lists the processes of a task's container, copies files from and to it, and reaches its ports.
+//! Lists and signals the processes of a task's container, copies files, and reaches its ports.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Seek, Write};
@@ -31,6 +31,19 @@ pub(super) async fn processes(
         };
         let written = out.write_all(&list.encode_to_vec());
         written.map_err(Failure::io("send", "the processes"))
+    })
+    .await
+}
+
+/// Sends a signal to the first process of a container.
+pub(super) async fn signal(
+    engine: Arc<Engine>,
+    container: String,
+    name: String,
+    output: mpsc::Sender<ExecOutput>,
+) -> Result<(), Failure> {
+    produce(output, move |_| {
+        Ok(engine.containers().kill(&container, Some(&name))?)
     })
     .await
 }

@@ -154,6 +154,20 @@ impl Inner {
         for (name, volume) in requested.filter_map(model::MountSpec::volume_for_directory) {
             self.engine.volumes().ensure_for_directory(name, &volume)?;
         }
+
+        // The task may have got another node, or somebody may have removed the container.
+        if let Some(kept) = &assigned.task.resumes
+            && let Some(reused) = self.names.reuse(&self.engine, &kept.id, &spec)?
+        {
+            return Ok(observed(&reused));
+        }
         Ok(observed(&self.names.create(&self.engine, &spec)?))
+    }
+
+    /// Whether a later task has taken the container of this one over.
+    pub(super) fn is_taken_over(&self, container: &str, task: &str) -> bool {
+        self.tasks()
+            .get(container)
+            .is_some_and(|owner| owner != task)
     }
 }

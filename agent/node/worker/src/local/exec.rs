@@ -279,6 +279,7 @@ fn request(spec: &api::v1::ExecSpec) -> engine::ExecSpec {
         user: some(&spec.user),
         workdir: some(&spec.workdir),
         privileged: spec.privileged,
+        detach: spec.detach,
         ..engine::ExecSpec::default()
     }
 }

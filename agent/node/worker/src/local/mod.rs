@@ -358,6 +358,14 @@ impl Executor for EngineExecutor {
         self.end_of(container).await
     }
 
+    async fn kill(&self, container: &str) -> Result<Container, Failure> {
+        self.kill_at_once(container).await
+    }
+
+    async fn set_paused(&self, container: &str, paused: bool) -> Result<(), Failure> {
+        self.freeze_or_thaw(container, paused).await
+    }
+
     async fn traffic(
         &self,
         container: &str,
@@ -378,7 +386,7 @@ impl Executor for EngineExecutor {
         let task = task.to_owned();
         let container = container.map(str::to_owned);
         let remove = move |inner: &Inner| {
-            if let Some(container) = container {
+            if let Some(container) = container.filter(|id| !inner.is_taken_over(id, &task)) {
                 logs::archive(&inner.engine, &container);
                 absent(inner.engine.containers().remove(&container, true, true))?;
                 inner
@@ -476,6 +484,7 @@ impl Executor for EngineExecutor {
             What::CopyFrom(request) => access::copy_from(engine, id, request, output).await,
             What::CopyTo(request) => access::copy_to(engine, id, request, input, output).await,
             What::Port(port) => access::port(engine, id, port.number, input, output).await,
+            What::Signal(name) => access::signal(engine, id, name, output).await,
             What::Streams(_) => {
                 let streams = self.0.streams.take(container).ok_or_else(|| {
                     Failure::Invalid("the streams of the command are gone".to_owned())

@@ -68,6 +68,27 @@ impl Names {
         Ok(created)
     }
 
+    /// Gives a stopped container to the next task of its slot. It keeps the name that it wants if
+    /// it has that. Returns `None` if the container is gone.
+    pub(super) fn reuse(
+        &self,
+        engine: &Engine,
+        container: &str,
+        spec: &RunSpec,
+    ) -> Result<Option<Container>, Failure> {
+        // No other container may get the name in between.
+        let _claims = self.claims();
+        let Some(stopped) = absent(engine.containers().get(container))? else {
+            return Ok(None);
+        };
+
+        let mut spec = spec.clone();
+        if stopped.own_label(COMPOSE_NAME_LABEL) == Some(stopped.name()) {
+            spec.name = Some(stopped.name().to_owned());
+        }
+        absent(engine.containers().reuse(container, &spec))
+    }
+
     /// Notes a container that exists.
     pub(super) fn note(&self, container: &Container) {
         if let Some(wanted) = container.own_label(COMPOSE_NAME_LABEL) {

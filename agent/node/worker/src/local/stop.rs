@@ -44,6 +44,35 @@ impl EngineExecutor {
             .await
     }
 
+    /// Carries out [`Executor::kill`].
+    pub(super) async fn kill_at_once(&self, container: &str) -> Result<Container, Failure> {
+        self.0.stopping().insert(container.to_owned());
+        let id = container.to_owned();
+        let kill = move |inner: &Inner| ended_is_fine(inner.engine.containers().kill(&id, None));
+        self.for_container(container, "killing a container", kill)
+            .await?;
+        self.end_of(container).await
+    }
+
+    /// Carries out [`Executor::set_paused`].
+    pub(super) async fn freeze_or_thaw(
+        &self,
+        container: &str,
+        paused: bool,
+    ) -> Result<(), Failure> {
+        let id = container.to_owned();
+        let change = move |inner: &Inner| {
+            let containers = inner.engine.containers();
+            ended_is_fine(if paused {
+                containers.pause(&id)
+            } else {
+                containers.unpause(&id)
+            })
+        };
+        self.for_container(container, "pausing a container", change)
+            .await
+    }
+
     /// Carries out [`Executor::stop`] for a container that runs.
     pub(super) async fn terminate(
         &self,

@@ -16,6 +16,8 @@ pub struct Desired {
     pub assigned: bool,
     /// Whether it is draining: it gets no new connections, and open ones last until it exits.
     pub draining: bool,
+    /// Whether its processes are to be frozen.
+    pub paused: bool,
     /// A port that it has to open before it counts as running.
     pub awaited_port: Option<u32>,
     /// Whether it has `post_start` hooks that have not run yet. It only counts as started then.
@@ -75,6 +77,10 @@ pub enum Action {
     Start,
     /// Run its `post_start` hooks.
     RunHooks,
+    /// Freeze its processes.
+    Pause,
+    /// Thaw its processes.
+    Unpause,
     /// Stop it, and kill it after the grace period.
     Stop,
     /// Remove it and its resources.
@@ -135,6 +141,7 @@ fn next(wanted: Desired, status: &TaskStatus, observed: &Observed) -> TaskStatus
             onwards(wanted, &mut next, observed)
         }
     }
+    next.paused &= observed.is_live();
     next.routable = next.state() == TaskState::Running
         && is_sent_to(wanted)
         && observed.is_live()
@@ -279,10 +286,12 @@ fn action(wanted: Desired, status: &TaskStatus, observed: &Observed) -> Option<A
     match observed {
         Observed::Running(_) | Observed::CheckFailed { .. } => {
             let unhealthy = status.health() == Health::Unhealthy;
-            if ends(wanted) || state.is_final() || unhealthy {
-                Some(Action::Stop)
-            } else {
-                (state == TaskState::Ready && wanted.awaits_hooks).then_some(Action::RunHooks)
+            match (wanted.paused, status.paused) {
+                _ if ends(wanted) || state.is_final() || unhealthy => Some(Action::Stop),
+                _ if state == TaskState::Ready && wanted.awaits_hooks => Some(Action::RunHooks),
+                (true, false) => Some(Action::Pause),
+                (false, true) => Some(Action::Unpause),
+                _ => None,
             }
         }
         _ if !wanted.assigned => Some(Action::Remove),

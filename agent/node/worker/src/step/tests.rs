@@ -9,6 +9,7 @@ const RUN: Desired = Desired {
     desired: Running,
     assigned: true,
     draining: false,
+    paused: false,
     awaited_port: None,
     awaits_hooks: false,
 };
@@ -16,6 +17,7 @@ const HOLD: Desired = Desired {
     desired: Ready,
     assigned: true,
     draining: false,
+    paused: false,
     awaited_port: None,
     awaits_hooks: false,
 };
@@ -23,6 +25,7 @@ const END: Desired = Desired {
     desired: Shutdown,
     assigned: true,
     draining: false,
+    paused: false,
     awaited_port: None,
     awaits_hooks: false,
 };
@@ -30,6 +33,7 @@ const GONE: Desired = Desired {
     desired: Running,
     assigned: false,
     draining: false,
+    paused: false,
     awaited_port: None,
     awaits_hooks: false,
 };
@@ -64,6 +68,33 @@ fn told(step: Step) -> String {
         }
         Step::Do(action) => format!("{action:?}"),
         Step::Rest => "rest".to_owned(),
+    }
+}
+
+#[test]
+fn a_running_task_is_frozen_and_thawed_as_wanted_and_can_be_stopped_meanwhile() {
+    for (wanted, should_pause, is_paused, expected) in [
+        (RUN, true, false, "Pause"),
+        (RUN, true, true, "rest"),
+        (RUN, false, true, "Unpause"),
+        (END, true, true, "Stop"),
+    ] {
+        let mut status = TaskStatus {
+            paused: is_paused,
+            ..at(Running)
+        };
+        let wanted = Desired {
+            paused: should_pause,
+            ..wanted
+        };
+
+        let observed = Observed::Running(Healthy);
+        status = next(wanted, &status, &observed);
+        assert_eq!(
+            told(step(wanted, &status, &observed)),
+            expected,
+            "{wanted:?}"
+        );
     }
 }
 
@@ -340,8 +371,9 @@ proptest! {
         let mut status = at(begin);
         for (desired, assigned, observed) in events {
             let wanted = Desired {
-awaited_port: None,
+                awaited_port: None,
 awaits_hooks: false,
+                paused: false,
                 desired,
                 assigned,
                 draining: false,
@@ -362,6 +394,7 @@ awaits_hooks: false,
                             Action::Prepare => prop_assert!(assigned && observed == Observed::Missing && status.state() == Preparing),
                             Action::Start => prop_assert!(assigned && observed == Observed::Created && desired == Running && status.state() == Ready),
                             Action::RunHooks => prop_assert!(wanted.awaits_hooks && observed.is_live() && !status.routable),
+                            Action::Pause | Action::Unpause => prop_assert!(false, "nobody has asked for it"),
                             Action::Stop => prop_assert!(observed.is_live() && !status.routable),
                             Action::Remove => prop_assert!(!assigned && !observed.is_live()),
                         }

@@ -1,8 +1,10 @@
 //! A stack and its tasks, by the names that its files have for the services.
 
+use std::collections::BTreeSet;
+
 use api::v1::{StackView, TaskView};
 use client::Client;
-use model::{Service, Task};
+use model::{Service, Task, TaskState};
 use spec::suggest::did_you_mean;
 
 use crate::commands::task::view::tasks;
@@ -101,6 +103,17 @@ impl Stack {
                 });
             }
         }
+
+        // A container that was started again belongs to its newest task.
+        let resumed: BTreeSet<String> = replicas
+            .iter()
+            .filter(|replica| !replica.task.keeps_container && replica.task.has_run())
+            .filter_map(|replica| Some(replica.task.resumes.as_ref()?.id.clone()))
+            .collect();
+        replicas.retain(|Replica { task, .. }| {
+            !task.keeps_container || !resumed.contains(&task.status.container_id)
+        });
+
         replicas.sort_by_key(|replica| {
             let view = &replica.view;
             (
@@ -114,15 +127,20 @@ impl Stack {
 
     /// Returns the tasks of a service that are running, or only the one with this number.
     pub(super) fn running(&self, name: &str, index: Option<u64>) -> Result<Vec<Replica>, Failure> {
-        let id = &self.service(name)?.id;
+        let service = self.service(name)?;
         let index = index.filter(|index| *index > 0);
         let mut replicas = self.replicas(&[name.to_owned()])?;
         replicas.retain(|replica| {
             replica.is_running()
-                && replica.task.service_id == *id
+                && replica.task.service_id == service.id
                 && index.is_none_or(|index| replica.task.slot == index)
         });
         if replicas.is_empty() {
+            if let Some(kind) = service.suspended().filter(|_| service.is_stopped()) {
+                return Err(Failure::new(format!(
+                    "service {name} is {kind}; start it with `minictl up -d {name}`"
+                )));
+            }
             let number = index.map(|index| format!(" number {index}"));
             return Err(Failure::new(format!(
                 "service {name} has no running task{}; see `minictl why {}_{name}`",
@@ -165,5 +183,10 @@ impl Stack {
 impl Replica {
     pub(super) fn is_running(&self) -> bool {
         self.task.is_live() && self.task.is_wanted()
+    }
+
+    /// Whether it stands for its slot, and not for the slot's history.
+    pub(super) fn is_current(&self) -> bool {
+        self.task.desired_state() <= TaskState::Running || self.task.keeps_container
     }
 }

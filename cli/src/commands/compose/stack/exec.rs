@@ -1,17 +1,26 @@
 //! `minictl compose exec` and `minictl compose run` for a stack.
 
+use std::path::Path;
+
 use api::v1::{ExecSpec, RunOptions};
+use compose::Request;
 use model::CommandLine;
+use spec::mount::{MountSource, MountSpec};
+use spec::port::{PortSpec, PublishMode, PublishedPorts};
+use spec::security::CapabilityName;
 
 use super::deployed::Stack;
+use super::start::start_dependencies;
 use crate::arguments::compose::containers::{ExecArgs, ProcessArgs, RunArgs};
 use crate::arguments::compose::project::ImageArgs;
 use crate::commands::compose::source::ProjectSource;
 use crate::commands::service::exec::{run_session, window};
-use crate::failure::Outcome;
+use crate::commands::stack::build_or_pull::Builds;
+use crate::commands::stack::source::{DeployOptions, load};
+use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-
-const AS_DEPLOYED: &str = "the command gets the settings with which its service is deployed";
+use crate::output::pairs;
+use crate::registry::{RegistryArgs, Resolve};
 
 pub(super) fn exec(
     args: ExecArgs,
@@ -25,12 +34,12 @@ pub(super) fn exec(
         privileged,
         mut service_and_command,
     } = args;
-    stack.refuse(&[(process.detach, "--detach", "use `minictl compose run -d`")])?;
     source.fill_in(&mut process.env)?;
     let command = service_and_command.split_off(1);
     let first = stack.running(&service_and_command[0], index)?.remove(0);
     let spec = ExecSpec {
         privileged,
+        detach: process.detach,
         ..describe(process, first.task.id, command)
     };
     run_session(&stack.client, spec, None, &invocation.caller)
@@ -64,9 +73,9 @@ pub(super) fn run(
                 quiet_build: _,
             },
         mut service_and_command,
-        // The task is always removed, starts no other services, and shows no progress.
+        no_deps,
+        // The task is always removed, and shows no progress.
         remove: _,
-        no_deps: _,
         quiet: _,
         // They are part of `process` now.
         env_from_file: _,
@@ -80,15 +89,8 @@ pub(super) fn run(
         }
     })?;
     stack.refuse(&[
-        (name.is_some(), "--name", AS_DEPLOYED),
-        (!labels.is_empty(), "--label", AS_DEPLOYED),
-        (!volumes.is_empty(), "--volume", AS_DEPLOYED),
-        (!cap_add.is_empty(), "--cap-add", AS_DEPLOYED),
-        (!cap_drop.is_empty(), "--cap-drop", AS_DEPLOYED),
-        (build, "--build", AS_DEPLOYED),
-        (pull != "policy", "--pull", AS_DEPLOYED),
-        (!publish.is_empty(), "--publish", "the command has no ports"),
-        (service_ports, "--service-ports", "the command has no ports"),
+        (pull == "never", "--pull never", "set `pull_policy`"),
+        (service_ports, "--service-ports", "use --publish"),
         (use_aliases, "--use-aliases", "the command gets no requests"),
         (
             remove_orphans,
@@ -104,13 +106,132 @@ pub(super) fn run(
 
     let entrypoint = entrypoint.as_deref().map(spec::shell_words::split);
     let entrypoint = entrypoint.transpose().map_err(String::from)?;
+    let short_name = &service_and_command[0];
     let options = RunOptions {
         entrypoint: entrypoint.map(|words| CommandLine { words }),
         detach: process.detach,
+        name,
+        labels: pairs(&labels).into_iter().collect(),
+        mounts: mounts(&volumes, short_name, source)?,
+        cap_add: cap_add.iter().map(capability).collect(),
+        cap_drop: cap_drop.iter().map(capability).collect(),
+        ports: ports(&publish)?,
+        image: newer_image(
+            short_name,
+            build,
+            pull == "always",
+            stack,
+            source,
+            invocation,
+        )?,
     };
+
+    if !no_deps {
+        start_dependencies(stack, &[service])?;
+    }
     let command = service_and_command.split_off(1);
     let spec = describe(process, service.id.clone(), command);
     run_session(&stack.client, spec, Some(options), &invocation.caller)
+}
+
+/// Reads the values of `--volume`. A name can be the key of a volume in the files.
+fn mounts(
+    texts: &[String],
+    service: &String,
+    source: &ProjectSource,
+) -> Result<Vec<model::MountSpec>, Failure> {
+    if texts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let files = source.selection(std::slice::from_ref(service))?.files;
+    let declared = files.map(|files| files.volumes).unwrap_or_default();
+
+    let mut mounts = Vec::new();
+    for text in texts {
+        let parse = |here| MountSpec::parse_volume(text, Path::new(here)).map_err(String::from);
+        let mut mount = parse("/")?;
+        if mount != parse("/elsewhere/below")? {
+            return Err(Failure::new(format!(
+                "--volume {text}: the command may run on any node, so name a volume or an absolute path of that node"
+            )));
+        }
+        if let MountSource::Volume {
+            name: Some(name), ..
+        } = &mut mount.source
+            && let Some(volume) = declared.iter().find(|volume| volume.key == *name)
+        {
+            name.clone_from(&volume.name);
+        }
+        mounts.push(mount.into());
+    }
+    Ok(mounts)
+}
+
+fn capability(name: &CapabilityName) -> String {
+    match name {
+        CapabilityName::All => "ALL".to_owned(),
+        CapabilityName::One(capability) => String::from(*capability),
+    }
+}
+
+/// Converts the values of `--publish` to ports of the node that runs the command.
+fn ports(requested: &[PortSpec]) -> Result<Vec<model::PortSpec>, Failure> {
+    let mut ports = Vec::new();
+    for port in requested {
+        let published = PublishedPorts {
+            name: String::new(),
+            mode: PublishMode::Host,
+            host_ip: port.host_ip,
+            host_ports: port.host_ports,
+            container_ports: port.container_ports,
+            protocol: port.protocol,
+        };
+        ports.extend(model::PortSpec::all_of(&published).map_err(|error| Failure::of(&error))?);
+    }
+    Ok(ports)
+}
+
+/// Returns the image that `--build` or `--pull always` asks for; `None` for the deployed one.
+fn newer_image(
+    service: &String,
+    build: bool,
+    pull: bool,
+    stack: &Stack,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Result<Option<String>, Failure> {
+    if !build && !pull {
+        return Ok(None);
+    }
+    let request = Request {
+        stack: stack.name.clone(),
+        ..source.request(std::slice::from_ref(service))?
+    };
+    let loaded = load(&request)?;
+
+    // Each option leaves alone the kind of image that the other one is for.
+    let own = loaded
+        .sources
+        .services
+        .iter()
+        .find(|one| one.name == *service);
+    let builds = match own.and_then(|own| own.host.build.as_ref()) {
+        Some(_) if build => Builds::Always,
+        Some(source) if source.is_only_source => return Ok(None),
+        _ if pull => Builds::IfNotPulled,
+        _ => return Ok(None),
+    };
+
+    let options = DeployOptions {
+        prune: false,
+        resolve_image: Some(Resolve::Always),
+        registry: RegistryArgs {
+            with_registry_auth: false,
+        },
+        allow_dip: false,
+    };
+    let image = options.provide_image(loaded, service, builds, invocation)?;
+    Ok(Some(image))
 }
 
 /// Describes a command for the task or service with this ID.
@@ -128,5 +249,6 @@ fn describe(process: ProcessArgs, id: String, command: Vec<String>) -> ExecSpec 
         privileged: false,
         size: window().filter(|_| tty),
         debug_image: String::new(),
+        detach: false,
     }
 }

@@ -9,13 +9,18 @@ mod deployed;
 mod deployments;
 mod down;
 mod exec;
+mod information;
 mod logs;
+mod operation;
 mod ps;
 mod restart;
+mod start;
 mod stats;
+mod stop;
 mod top;
 mod up;
 pub(super) mod volumes;
+mod wait;
 
 use super::source::ProjectSource;
 use crate::arguments::compose::ComposeCommand;
@@ -35,6 +40,18 @@ pub(super) fn perform(
     let instead = match command {
         Verb::Up(args) => return up::up(args, stack, source, invocation),
         Verb::Down(args) => return down::down(args, stack, source),
+        Verb::Create(args) => return up::create(args, stack, source, invocation),
+        Verb::Start(args) => return start::start(args, stack, source),
+        Verb::Stop(args) => return stop::stop(args, stack, source),
+        Verb::Kill(args) => return stop::kill(args, stack, source),
+        Verb::Pause(args) => return stop::pause(args, stack, source),
+        Verb::Unpause(args) => return stop::unpause(args, stack, source),
+        Verb::Rm(args) => return stop::remove(args, stack, source, invocation),
+        Verb::Wait(args) => return wait::wait(args, stack),
+        Verb::Port(args) => return information::port(args, stack),
+        Verb::Images(args) => return information::images(args, stack),
+        Verb::Events(args) => return information::events(args, stack, source, invocation),
+        Verb::Volumes(args) => return volumes::show(args, stack),
         Verb::Ps(args) => return ps::list(args, stack, source),
         Verb::Logs(args) => return logs::logs(args, stack),
         Verb::Exec(args) => return exec::exec(args, stack, source, invocation),
@@ -48,19 +65,8 @@ pub(super) fn perform(
         Verb::History(args) => return deployments::history(&args, stack),
         Verb::Rollback(args) => return deployments::roll_back(&args, stack, source, invocation),
         Verb::Adopt(_) => "there is nothing to move",
-        Verb::Stop(_) | Verb::Pause(_) | Verb::Rm(_) => {
-            "its tasks would be replaced; use `minictl compose scale SERVICE=0`"
-        }
-        Verb::Start(_) | Verb::Unpause(_) | Verb::Create(_) => "use `minictl up -d`",
-        Verb::Kill(_) => {
-            "use `minictl compose restart`, or send the signal with `minictl debug SERVICE kill 1`"
-        }
         Verb::Attach(_) => "use `minictl compose logs -f` or `minictl compose exec`",
         Verb::Commit(_) | Verb::Export(_) => "use `minictl compose cp`",
-        Verb::Port(_) | Verb::Images(_) => "`minictl compose ps` shows its ports and images",
-        Verb::Volumes(_) => "use `minictl volume ls`",
-        Verb::Events(_) => "use `minictl events`",
-        Verb::Wait(_) => "`minictl up -d` waits for its jobs",
         Verb::Watch(_) => "run `minictl up -d` after a change",
         Verb::Build(_) | Verb::Pull(_) | Verb::Push(_) => "it needs no application",
         Verb::Config(_) | Verb::Ls(_) | Verb::Version(_) => "it needs no application",

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use console::print_stderr;
 use jiff::Timestamp;
-use model::{ServiceSpec, Task, TaskState};
+use model::{Service, ServiceSpec, Task, TaskState};
 use serde_json::{Value, json};
 
 use super::deployed::{Replica, Stack};
@@ -40,9 +41,11 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
     let mut replicas = stack.replicas(&services)?;
     replicas.retain(|replica| {
         let task = &replica.task;
-        let is_one_off = stack.deployed().all(|known| known.id != task.service_id);
+        let service = stack.deployed().find(|known| known.id == task.service_id);
+        let is_one_off = service.is_none();
+        let is_held = service.is_some_and(Service::is_stopped) && !task.is_live();
         let has_state = if status.is_empty() {
-            all || !task.status.state().is_final()
+            all || !(task.status.state().is_final() || is_held)
         } else {
             status.iter().any(|wanted| wanted == state(task))
         };
@@ -66,6 +69,12 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
 
     if !quiet && !only_services && format.is_none() {
         note_services(stack.deployed());
+        for service in stack.services(&services)? {
+            if let Some(kind) = service.suspended().filter(|_| service.is_stopped()) {
+                let name = stack.short_name(&service.spec.name);
+                print_stderr(&format!("Service {name} is {kind}\n"));
+            }
+        }
     }
     Ok(0)
 }
@@ -73,6 +82,7 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
 /// Returns the state that a container has whose task has come this far.
 fn state(task: &Task) -> &'static str {
     match task.status.state() {
+        TaskState::Starting | TaskState::Running if task.status.paused => "paused",
         TaskState::Starting | TaskState::Running => "running",
         TaskState::Complete | TaskState::Shutdown | TaskState::Failed => "exited",
         TaskState::Rejected | TaskState::Orphaned => "dead",

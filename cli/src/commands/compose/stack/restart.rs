@@ -1,10 +1,15 @@
 //! `minictl compose restart` and `minictl compose scale` for a stack.
 
+use api::v1::operate_services_request::Verb;
+use model::SuspensionKind;
+
 use super::deployed::Stack;
+use super::operation::services_of;
+use super::start::{Until, start_all, start_dependencies};
 use crate::arguments::compose::lifecycle::{RestartArgs, ScaleArgs};
-use crate::commands::service::requests::{WaitArgs, change};
+use crate::commands::service::requests::{ChangedService, WaitArgs};
 use crate::commands::service::scale::scale_all;
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 
 /// Replaces the tasks of services as an update does. A job runs again only if it is named.
 pub(super) fn restart(args: RestartArgs, stack: &Stack) -> Outcome {
@@ -13,39 +18,44 @@ pub(super) fn restart(args: RestartArgs, stack: &Stack) -> Outcome {
         timeout,
         services: names,
     } = args;
-    stack.refuse(&[
-        (
-            no_deps,
-            "--no-deps",
-            "take `restart: true` out of `depends_on`",
-        ),
-        (
-            timeout.seconds.is_some(),
-            "--timeout",
-            "set `stop_grace_period`",
-        ),
-    ])?;
     let mut services = stack.services(&names)?;
-    services.retain(|service| !service.spec.is_job() || !names.is_empty());
-    let mut changed = Vec::new();
-    for service in services {
-        changed.push(change(&stack.client, &service.id, |spec| {
-            spec.task.force += 1;
-            Ok(())
-        })?);
-    }
+    services.retain(|service| {
+        service.suspended() != Some(SuspensionKind::Removed)
+            && (!service.spec.is_job() || !names.is_empty())
+    });
+
+    let verb = if no_deps {
+        Verb::RestartAlone
+    } else {
+        Verb::Restart
+    };
+    let after = stack.operate(&services, verb, timeout.milliseconds())?;
+    let changed: Vec<ChangedService> = services_of(&after)
+        .filter_map(|(_, service)| {
+            let before = services.iter().find(|before| before.id == service.id)?;
+            Some(ChangedService::new(before, service.clone()))
+        })
+        .collect();
     WaitArgs::default().with_each(&stack.client, &changed)
 }
 
 pub(super) fn scale(args: ScaleArgs, stack: &Stack) -> Outcome {
-    let ScaleArgs {
-        // No other service is started anyway.
-        no_deps: _,
-        numbers,
-    } = args;
-    let targets = numbers
-        .iter()
-        .map(|(name, number)| Ok((stack.service(name)?.spec.name.clone(), *number)))
-        .collect::<Result<Vec<_>, Failure>>()?;
-    scale_all(&stack.client, &targets, WaitArgs::default())
+    let ScaleArgs { no_deps, numbers } = args;
+    let mut services = Vec::new();
+    let mut targets = Vec::new();
+    for (name, number) in &numbers {
+        let service = stack.service(name)?;
+        services.push(service);
+        targets.push((service.spec.name.clone(), *number));
+    }
+
+    if !no_deps {
+        start_dependencies(stack, &services)?;
+    }
+    let code = scale_all(&stack.client, &targets, WaitArgs::default())?;
+
+    // A new number has started its service; the old one has not.
+    services.retain(|service| service.is_stopped());
+    start_all(stack, &services, Until::Started, None)?;
+    Ok(code)
 }

@@ -1,26 +1,29 @@
 //! `minictl up` for a stack.
 
-use compose::{Project, Request, Service};
+use std::time::Duration;
+
+use compose::{Project, Request};
 use console::print_stderr;
 use jiff::Timestamp;
-use model::{ServiceSpec, StackSpec};
+use model::{ServiceSpec, StackSpec, StartMode};
 use remote::StackFiles;
 
 use super::deployed::Stack;
-use crate::arguments::compose::lifecycle::{CreateOptions, UpArgs};
+use crate::arguments::compose::lifecycle::{CreateArgs, CreateOptions, UpArgs};
 use crate::arguments::compose::project::{ImageArgs, Progress, Settings};
 use crate::arguments::container::information::LogArgs;
 use crate::commands::compose::source::{ProjectSource, outline};
 use crate::commands::compose::up::time_limit;
 use crate::commands::service::scale;
+use crate::commands::stack::build_or_pull::Builds;
 use crate::commands::stack::source::{DeployOptions, Selection};
 use crate::commands::stack::up::{WaitArgs, deploy_and_wait, show_plan};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
 
-const ONLY_CHANGES: &str = "name the services to deploy; only those that have changed are replaced";
-const FOR_A_JOB: &str = "use `minictl up -d` and `minictl compose run`";
+const FOR_A_JOB: &str =
+    "use `minictl up -d`, and then `minictl compose run` or `minictl compose wait`";
 
 pub(super) fn up(
     args: UpArgs,
@@ -33,24 +36,7 @@ pub(super) fn up(
         wait,
         wait_timeout,
         with_registry_auth,
-        create:
-            CreateOptions {
-                images:
-                    ImageArgs {
-                        build,
-                        // Its nodes pull without showing progress.
-                        quiet_build: _,
-                        quiet_pull: _,
-                        no_build,
-                        pull,
-                    },
-                force_recreate,
-                no_recreate,
-                remove_orphans,
-                scale,
-                // It allows nothing for a project either.
-                yes: _,
-            },
+        create,
         no_deps,
         no_start,
         renew_anon_volumes,
@@ -69,15 +55,10 @@ pub(super) fn up(
         services,
     } = args;
     stack.refuse(&[
-        (no_recreate, "--no-recreate", ONLY_CHANGES),
-        (always_recreate_deps, "--always-recreate-deps", ONLY_CHANGES),
-        (no_start, "--no-start", "use --dry-run"),
-        (no_build, "--no-build", "give the service an `image`"),
-        (pull == "never", "--pull never", "set `pull_policy`"),
         (
             renew_anon_volumes,
             "--renew-anon-volumes",
-            "use `minictl volume rm`",
+            "run `minictl compose rm --stop --volumes` first",
         ),
         (
             abort_on_container_exit,
@@ -91,53 +72,31 @@ pub(super) fn up(
         ),
         (exit_code_from.is_some(), "--exit-code-from", FOR_A_JOB),
         (watch, "--watch", "run `minictl up -d` after a change"),
-        (
-            timeout.seconds.is_some(),
-            "--timeout",
-            "set `stop_grace_period`",
-        ),
     ])?;
 
-    let options = DeployOptions {
-        prune: remove_orphans || source.removes_orphans()?,
-        resolve_image: match pull.as_str() {
-            "missing" | "if_not_present" => Some(Resolve::Changed),
-            "always" => Some(Resolve::Always),
-            _ => None,
-        },
-        registry: RegistryArgs { with_registry_auth },
-        allow_dip: false,
-    };
-    let request = Request {
-        stack: stack.name.clone(),
-        ..source.request(&services)?
-    };
-    if build || options.prune {
-        check_files(stack, &outline(request.clone())?, build, options.prune)?;
-    }
-    let is_plan = source.args.dry_run;
-    let selection = Selection {
+    let request = UpRequest {
+        create,
         services: &services,
         no_deps,
-        sends_adopted: force_recreate,
-        uses_folders: true,
+        always_recreate_deps,
+        with_registry_auth,
     };
-    let mut spec = options.spec(&request, selection, &stack.client, is_plan, invocation)?;
+    let mut spec = request.spec(stack, source, invocation)?;
+    spec.stop_timeout_ms = timeout.milliseconds();
+    if no_start {
+        spec.set_start(StartMode::Nothing);
+    }
     for name in attach.iter().chain(&no_attach) {
         position(stack, &spec, name)?;
     }
-    for (name, number) in &scale {
-        let index = position(stack, &spec, name)?;
-        scale::set(&mut spec.services[index], *number)?;
-    }
-    if force_recreate {
-        force(stack, &mut spec, &services);
-    }
-    if is_plan {
-        // As for a project, changes are no failure.
-        return show_plan(&stack.client, spec).map(|_| 0);
-    }
 
+    let is_attached = !(detach || wait || no_start || source.args.dry_run);
+    let mut hidden = no_attach;
+    if is_attached {
+        let files = outline(source.request(&services)?)?.services.into_iter();
+        let detached = files.filter(|one| one.host.is_detached && !attach.contains(&one.name));
+        hidden.extend(detached.map(|one| one.name));
+    }
     let shown = if !attach.is_empty() {
         attach
     } else if attach_dependencies {
@@ -149,13 +108,8 @@ pub(super) fn up(
         services
     };
     let began = Timestamp::now();
-    let waiting = WaitArgs {
-        detach: false,
-        wait_timeout: time_limit(wait_timeout),
-        quiet: Settings::current().progress == Progress::Quiet,
-    };
-    let code = deploy_and_wait(&stack.client, spec, waiting, invocation)?;
-    if code != 0 || detach || wait {
+    let code = deploy(spec, time_limit(wait_timeout), stack, source, invocation)?;
+    if code != 0 || !is_attached {
         return Ok(code);
     }
     print_stderr("Showing the logs; Ctrl-C leaves the stack running\n");
@@ -168,8 +122,138 @@ pub(super) fn up(
     };
     super::logs::show(stack, log, style, |service, _| {
         let is_in = |names: &[String]| names.iter().any(|name| name == service);
-        (shown.is_empty() || is_in(&shown)) && !is_in(&no_attach)
+        (shown.is_empty() || is_in(&shown)) && !is_in(&hidden)
     })
+}
+
+pub(super) fn create(
+    args: CreateArgs,
+    stack: &Stack,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
+    let CreateArgs { create, services } = args;
+    let request = UpRequest {
+        create,
+        services: &services,
+        no_deps: false,
+        always_recreate_deps: false,
+        with_registry_auth: false,
+    };
+
+    let mut spec = request.spec(stack, source, invocation)?;
+    spec.set_start(StartMode::Nothing);
+    deploy(spec, None, stack, source, invocation)
+}
+
+/// The options of `up` and `create` that decide what is deployed.
+struct UpRequest<'a> {
+    create: CreateOptions,
+    services: &'a [String],
+    no_deps: bool,
+    always_recreate_deps: bool,
+    with_registry_auth: bool,
+}
+
+impl UpRequest<'_> {
+    /// Loads the files, and provides the images.
+    fn spec(
+        self,
+        stack: &Stack,
+        source: &ProjectSource,
+        invocation: &Invocation,
+    ) -> Result<StackSpec, Failure> {
+        let CreateOptions {
+            images:
+                ImageArgs {
+                    build,
+                    // Its nodes pull without showing progress.
+                    quiet_build: _,
+                    quiet_pull: _,
+                    no_build,
+                    pull,
+                },
+            force_recreate,
+            no_recreate,
+            remove_orphans,
+            scale,
+            // It allows nothing for a project either.
+            yes: _,
+        } = self.create;
+        stack.refuse(&[(pull == "never", "--pull never", "set `pull_policy`")])?;
+
+        let options = DeployOptions {
+            prune: remove_orphans || source.removes_orphans()?,
+            resolve_image: match pull.as_str() {
+                "missing" | "if_not_present" => Some(Resolve::Changed),
+                "always" => Some(Resolve::Always),
+                _ => None,
+            },
+            registry: RegistryArgs {
+                with_registry_auth: self.with_registry_auth,
+            },
+            allow_dip: false,
+        };
+        let request = Request {
+            stack: stack.name.clone(),
+            ..source.request(self.services)?
+        };
+        if options.prune {
+            check_prune(stack, &outline(request.clone())?)?;
+        }
+
+        let selection = Selection {
+            services: self.services,
+            no_deps: self.no_deps,
+            builds: match pull.as_str() {
+                _ if no_build => Builds::Never,
+                _ if build => Builds::Always,
+                "build" => Builds::Always,
+                "always" => Builds::IfNotPulled,
+                _ => Builds::AsNeeded,
+            },
+            sends_adopted: force_recreate,
+            uses_folders: true,
+        };
+        let is_plan = source.args.dry_run;
+        let mut spec = options.spec(&request, selection, &stack.client, is_plan, invocation)?;
+        spec.keeps_existing = no_recreate;
+        for (name, number) in &scale {
+            let index = position(stack, &spec, name)?;
+            scale::set(&mut spec.services[index], *number)?;
+        }
+
+        force(stack, &mut spec, |service| {
+            let name = stack.short_name(&service.name);
+            match self.services {
+                // A job runs again only if it is named, or needed by a service that is.
+                [] => force_recreate && !service.is_job(),
+                named if named.iter().any(|one| one == name) => force_recreate,
+                _ => self.always_recreate_deps,
+            }
+        });
+        Ok(spec)
+    }
+}
+
+/// Deploys a stack and waits for the result, or with `--dry-run` shows the plan.
+fn deploy(
+    spec: StackSpec,
+    wait_timeout: Option<Duration>,
+    stack: &Stack,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
+    if source.args.dry_run {
+        // As for a project, changes are no failure.
+        return show_plan(&stack.client, spec).map(|_| 0);
+    }
+    let waiting = WaitArgs {
+        detach: false,
+        wait_timeout,
+        quiet: Settings::current().progress == Progress::Quiet,
+    };
+    deploy_and_wait(&stack.client, spec, waiting, invocation)
 }
 
 /// Does what `up --detach --wait --build` does, for the commit of a followed branch. A sandbox has
@@ -180,14 +264,9 @@ pub(crate) fn up_from_commit(files: &StackFiles, invocation: &Invocation) -> Out
     let view = client.find_stack(&name)?;
     let stack = Stack::new(client, name, view);
 
-    let mut services = files.sources.services.iter();
-    if let Some(service) = services.find(|service| service.host.is_built_elsewhere) {
-        return Err(Failure::new(format!(
-            "service {} has `build` and `image`, so the stack would pull it, and a commit would change nothing; take `image` out",
-            service.name
-        )));
+    if files.stack.prune {
+        check_prune(&stack, &files.sources)?;
     }
-    check_files(&stack, &files.sources, false, files.stack.prune)?;
 
     let options = DeployOptions {
         prune: files.stack.prune,
@@ -197,13 +276,13 @@ pub(crate) fn up_from_commit(files: &StackFiles, invocation: &Invocation) -> Out
         },
         allow_dip: false,
     };
-    let spec = options.complete(
-        files,
-        Selection::default(),
-        &stack.client,
-        false,
-        invocation,
-    )?;
+    let selection = Selection {
+        builds: Builds::Always,
+        ..Selection::default()
+    };
+    let mut spec = options.complete(files, selection, &stack.client, false, invocation)?;
+    // Nobody has asked for a stopped service that the commit doesn't change.
+    spec.set_start(StartMode::Changed);
 
     let waiting = WaitArgs {
         detach: false,
@@ -213,26 +292,12 @@ pub(crate) fn up_from_commit(files: &StackFiles, invocation: &Invocation) -> Out
     deploy_and_wait(&stack.client, spec, waiting, invocation)
 }
 
-/// Refuses `--build` and `--remove-orphans` where they would do something else than for a project.
-pub(super) fn check_files(
-    stack: &Stack,
-    files: &Project,
-    build: bool,
-    prune: bool,
-) -> Result<(), Failure> {
-    let is_pulled = |service: &&Service| {
-        let source = service.host.build.as_ref();
-        source.is_some_and(|source| !source.is_only_source)
-    };
-    if let Some(service) = files.services.iter().find(is_pulled).filter(|_| build) {
-        let what = format!("--build of service {}, which has an `image`,", service.name);
-        let instead = "take `image` out, or run `minictl compose build --push` first";
-        return Err(stack.unsupported(&what, instead));
-    }
+/// Refuses `--remove-orphans` where it would do something else than for a project.
+fn check_prune(stack: &Stack, files: &Project) -> Result<(), Failure> {
     let mut deployed = stack
         .deployed()
         .map(|known| stack.short_name(&known.spec.name));
-    match deployed.find(|name| prune && files.disabled.iter().any(|other| other == name)) {
+    match deployed.find(|name| files.disabled.iter().any(|other| other == name)) {
         Some(name) => Err(Failure::new(format!(
             "--remove-orphans would remove service {name}, whose profile is not enabled; add --profile, or remove it with `minictl stack up --prune`"
         ))),
@@ -247,15 +312,9 @@ fn position(stack: &Stack, spec: &StackSpec, name: &str) -> Result<usize, Failur
     found.ok_or_else(|| Failure::new(format!("no such service: {name}")))
 }
 
-/// Makes a deployment replace the tasks of the `named` services, or else of all but the jobs.
-fn force(stack: &Stack, spec: &mut StackSpec, named: &[String]) {
-    let is_forced = |service: &&mut ServiceSpec| match named {
-        [] => !service.is_job(),
-        _ => named
-            .iter()
-            .any(|name| name == stack.short_name(&service.name)),
-    };
-    for service in spec.services.iter_mut().filter(is_forced) {
+/// Makes a deployment replace the tasks of some services, even if they have not changed.
+fn force(stack: &Stack, spec: &mut StackSpec, is_forced: impl Fn(&ServiceSpec) -> bool) {
+    for service in spec.services.iter_mut().filter(|one| is_forced(one)) {
         if let Some(known) = stack
             .deployed()
             .find(|known| known.spec.name == service.name)

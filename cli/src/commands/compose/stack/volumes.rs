@@ -1,30 +1,105 @@
-//! What `down --volumes` removes of a stack.
+//! `minictl compose volumes` for a stack, and what `down --volumes` and `rm --volumes` remove.
+
+use std::collections::BTreeSet;
 
 use api::v1::VolumeSummary;
 use client::Client;
 use compose::Project;
 use console::warn;
-use model::{OperationKind, is_anonymous_volume_of};
+use model::{OperationKind, Service, SuspensionKind, is_anonymous_volume_of};
 use project::Event;
 
+use super::deployed::Stack;
+use crate::arguments::compose::information::VolumesArgs;
 use crate::cluster_volumes::{list, request, run};
 use crate::commands::compose::source::report;
-use crate::failure::{Failure, Outcome};
+use crate::commands::volume::ls::cluster_table;
+use crate::failure::{Failure, Outcome, print};
+
+/// Lists the named volumes that a stack has created, or those of them that some services mount.
+pub(super) fn show(args: VolumesArgs, stack: &Stack) -> Outcome {
+    let VolumesArgs {
+        quiet,
+        format,
+        services: names,
+    } = args;
+    let services = stack.services(&names)?;
+    let mut volumes = created_by(&stack.client, &stack.name)?;
+    volumes.retain(|volume| match names[..] {
+        [] => !stack.deployed().any(|one| is_anonymous(volume, one)),
+        _ => services.iter().any(|one| mounts(one, volume)),
+    });
+
+    if quiet && format.is_none() {
+        let names: BTreeSet<&String> = volumes.iter().map(|volume| &volume.name).collect();
+        let lines = names.iter().map(|name| format!("{name}\n"));
+        print(&lines.collect::<String>())?;
+    } else {
+        print(&cluster_table(&mut volumes, format.as_deref())?)?;
+    }
+    Ok(0)
+}
 
 /// Removes the volumes that a stack has created, with their replicas. As for a project, snapshots,
 /// backups and the data of bind mounts stay.
 pub(crate) fn remove(client: &Client, files: &Project, dry_run: bool) -> Outcome {
-    let mut code = 0;
-    for volume in list(client)?.iter().filter(|one| one.stack == files.name) {
+    let mut volumes = created_by(client, &files.name)?;
+    for volume in &volumes {
         let VolumeSummary { name, node, .. } = volume;
         if let Some(path) = volume.project_path.as_ref().filter(|_| !volume.is_folder) {
             warn(&format!(
                 "the data of {path} stays in volume {name}; to remove it, run `minictl volume rm --node {node} {name}`"
             ));
         }
-        if !is_removed(volume, files) {
-            continue;
-        }
+    }
+
+    volumes.retain(|volume| {
+        let mut services = files.services.iter();
+        is_declared(volume, files)
+            || services.any(|one| is_anonymous_volume_of(&one.spec.name, &volume.name))
+    });
+    remove_all(client, &volumes, dry_run)
+}
+
+/// Removes the volumes of these services, except those that another one mounts.
+pub(super) fn remove_own(
+    stack: &Stack,
+    services: &[&Service],
+    files: &Project,
+    dry_run: bool,
+) -> Outcome {
+    let others: Vec<&Service> = stack
+        .deployed()
+        .filter(|other| other.suspended() != Some(SuspensionKind::Removed))
+        .filter(|other| services.iter().all(|one| one.id != other.id))
+        .collect();
+
+    let mut volumes = created_by(&stack.client, &stack.name)?;
+    volumes.retain(|volume| {
+        let is_own = |one: &&Service| {
+            is_anonymous(volume, one) || (is_declared(volume, files) && mounts(one, volume))
+        };
+        services.iter().any(is_own) && !others.iter().any(|other| mounts(other, volume))
+    });
+    remove_all(&stack.client, &volumes, dry_run)
+}
+
+/// Removes the anonymous volumes of these services.
+pub(super) fn remove_anonymous(stack: &Stack, services: &[&Service]) -> Outcome {
+    let mut volumes = created_by(&stack.client, &stack.name)?;
+    volumes.retain(|volume| services.iter().any(|one| is_anonymous(volume, one)));
+    remove_all(&stack.client, &volumes, false)
+}
+
+fn created_by(client: &Client, stack: &str) -> Result<Vec<VolumeSummary>, Failure> {
+    let mut volumes = list(client)?;
+    volumes.retain(|volume| volume.stack == stack);
+    Ok(volumes)
+}
+
+fn remove_all(client: &Client, volumes: &[VolumeSummary], dry_run: bool) -> Outcome {
+    let mut code = 0;
+    for volume in volumes {
         let text = if dry_run {
             "Would be removed"
         } else if let Err(failure) = remove_everywhere(client, volume) {
@@ -33,7 +108,7 @@ pub(crate) fn remove(client: &Client, files: &Project, dry_run: bool) -> Outcome
         } else {
             "Removed"
         };
-        let name = &format!("{name} on {node}");
+        let name = &format!("{} on {}", volume.name, volume.node);
         let kind = "Volume";
         report(Event::Progress { kind, name, text });
     }
@@ -50,9 +125,16 @@ fn remove_everywhere(client: &Client, volume: &VolumeSummary) -> Result<(), Fail
     Ok(())
 }
 
-fn is_removed(volume: &VolumeSummary, files: &Project) -> bool {
-    let mut declared = files.volumes.iter().filter(|one| !one.external);
-    let mut services = files.services.iter();
-    declared.any(|one| one.name == volume.name)
-        || services.any(|one| is_anonymous_volume_of(&one.spec.name, &volume.name))
+fn is_declared(volume: &VolumeSummary, files: &Project) -> bool {
+    let mut declared = files.volumes.iter();
+    declared.any(|one| !one.external && one.name == volume.name)
+}
+
+fn is_anonymous(volume: &VolumeSummary, service: &Service) -> bool {
+    is_anonymous_volume_of(&service.spec.name, &volume.name)
+}
+
+fn mounts(service: &Service, volume: &VolumeSummary) -> bool {
+    let mut mounts = service.spec.task.container.mounts.iter();
+    mounts.any(|mount| mount.source == volume.name)
 }

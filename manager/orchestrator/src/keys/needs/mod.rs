@@ -40,6 +40,9 @@ pub(super) fn of(view: &View, spec: &StackSpec, builds: &[BuildSpec]) -> BTreeMa
         untouched: _,
         prune: _,
         allow_dip: _,
+        start: _,
+        stop_timeout_ms: _,
+        keeps_existing: _,
     } = spec;
 
     let mut needs = RequiredAllowances {

@@ -193,6 +193,9 @@ impl Dirty {
             self.services
                 .extend(bound.map(|other| other.service_id.clone()));
         }
+        if service.is_stopped() {
+            self.note_stopped_services(view, &service.stack_id);
+        }
         let Some(dependents) = self.dependents.get(&service.spec.name) else {
             return;
         };
@@ -204,7 +207,19 @@ impl Dirty {
             .extend(dependents.iter().filter(waits).cloned());
     }
 
+    /// A stopped service keeps its tasks until those of its dependents have ended.
+    fn note_stopped_services(&mut self, view: &View, stack_id: &str) {
+        let stopped = view
+            .services_of(stack_id)
+            .filter(|service| service.is_stopped());
+        self.services
+            .extend(stopped.map(|service| service.id.clone()));
+    }
+
     fn note_service(&mut self, view: &View, service: &Service, removed: bool) {
+        if !service.stack_id.is_empty() && !service.spec.depends_on.is_empty() {
+            self.note_stopped_services(view, &service.stack_id);
+        }
         self.forget(&service.id);
         self.note_pod(view, service);
         if removed {

@@ -137,7 +137,9 @@ pub(super) fn of_service(
         return Vec::new();
     }
     let mut problems = service::check(view, service, status, of_slot, now);
-    problems.extend(traffic::check(manager, view, service, now));
+    if service.suspension.is_none() {
+        problems.extend(traffic::check(manager, view, service, now));
+    }
     problems.extend(reports.entries_of_service(service));
     problems.extend(following::of_tag(view, service, now));
     diagnosis::demote_consequences(&mut problems);

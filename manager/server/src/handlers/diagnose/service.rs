@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use diagnosis::{Advice, Kind, Problem, exit_meaning};
 use model::reason::{ReasonKind, sentences};
-use model::{Cause, Health, Rollout, RolloutState, Service, Task, TaskState};
+use model::{Cause, Health, Rollout, RolloutState, Service, SuspensionKind, Task, TaskState};
 use orchestrator::data;
 use orchestrator::rollout::SLOW_AFTER;
 use orchestrator::status::{self, ServiceStatus};
@@ -26,6 +26,17 @@ pub(super) fn check(
     let entry = |kind, cause: &str| Problem::new(service_subject(service), kind, cause);
     let name = &service.spec.name;
     let mut problems: Vec<Problem> = cut_short(view, service, now).into_iter().collect();
+
+    if let Some(kind) = service.suspended() {
+        let command = match kind {
+            SuspensionKind::Paused => "minictl compose unpause",
+            SuspensionKind::Removed => "minictl up -d",
+            SuspensionKind::Stopped | SuspensionKind::Created => "minictl compose start",
+        };
+        let cause = format!("it is {kind}; `{command}` in its folder lets it run");
+        problems.push(entry(Kind::Stopped, &cause));
+        return problems;
+    }
 
     // A deployment has failed if it was rolled back, or if a node can't publish it. The tasks may
     // be well all the same, so they are judged without either.
@@ -332,6 +343,19 @@ mod tests {
             fail(task, TaskState::Failed, Cause::ExitCode);
         });
         assert_eq!(kinds(&unwell), [Kind::Failing, Kind::RolledBack]);
+    }
+
+    #[test]
+    fn a_suspended_service_is_only_a_notice() {
+        for kind in [SuspensionKind::Stopped, SuspensionKind::Paused] {
+            let found = diagnose(|service, task| {
+                service.suspension = Some(model::Suspension::new(kind, Timestamp::EPOCH));
+                end_rollout(service, RolloutState::Paused);
+                fail(task, TaskState::Failed, Cause::ExitCode);
+            });
+            assert_eq!(kinds(&found), [Kind::Stopped]);
+            assert!(found[0].to_string().contains(&format!("it is {kind}")));
+        }
     }
 
     #[test]

@@ -55,11 +55,16 @@ pub(super) fn start(
     };
     // For tasks that are newer than the request, everything is read.
     let is_whole = after_ns != 0 || task.meta.created_at > begun_at;
+    // The earlier lines of a container that is started again were sent for its previous task.
+    let resumed_ms = match task.resumes {
+        Some(_) if task.meta.created_at > begun_at => task.meta.created_at.as_millis(),
+        _ => 0,
+    };
     let node_request = NodeLogsRequest {
         task_id: task.id.clone(),
         follow: request.follow,
         tail: if is_whole { None } else { request.tail },
-        since_ms: request.since_ms.max(after_ns / 1_000_000),
+        since_ms: request.since_ms.max(after_ns / 1_000_000).max(resumed_ms),
         until_ms: request.until_ms,
         archived: None,
     };

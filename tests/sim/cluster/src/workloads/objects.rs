@@ -142,6 +142,15 @@ pub(super) async fn stacks(operator: &Operator<'_>) {
     let stack = send!(operator.get_stack(GetStackRequest { stack: NAME.into() }));
     assert_eq!(stack.deployments.len(), 3);
 
+    let revision = |stack: &StackView| stack.services[0].service.as_ref().unwrap().revision;
+    let restarted = send!(operator.operate_services(OperateServicesRequest {
+        stack: NAME.into(),
+        services: vec!["extra_shop".into()],
+        verb: operate_services_request::Verb::Restart.into(),
+        timeout_ms: None,
+    }));
+    assert!(revision(&restarted) > revision(&stack));
+
     // No service of this stack has asked for automatic updates.
     let request = UpdateImagesRequest {
         stack: NAME.into(),

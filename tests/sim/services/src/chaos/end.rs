@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Availability, NodeState, Replicated, ServiceMode, TaskState};
+use model::{Availability, NodeState, Replicated, ServiceMode, SuspensionKind, TaskState};
 
 use super::{Chaos, MINUTE, NODES, services};
 
@@ -21,6 +21,7 @@ impl Chaos {
             }
         }
         self.world.run_for(10 * MINUTE);
+        self.suspended_services_rest();
         self.ask_again();
         self.world.run_for(15 * MINUTE);
         // Between two runs of what the clock starts.
@@ -47,6 +48,22 @@ impl Chaos {
         self.hold(processes == 0, || {
             format!("{processes} processes live that nobody knows of")
         });
+    }
+
+    /// A stopped service has no process, and a paused one only frozen ones.
+    fn suspended_services_rest(&self) {
+        for (name, kind) in self.suspended() {
+            let tasks = self.world.tasks(&name);
+            let active = tasks.iter().find(|task| match kind {
+                SuspensionKind::Paused => {
+                    task.status.state() == TaskState::Running && !task.status.paused
+                }
+                _ => task.is_live(),
+            });
+            self.hold(active.is_none(), || {
+                format!("{name} is {kind}, and has {active:?}")
+            });
+        }
     }
 
     fn ask_again(&mut self) {

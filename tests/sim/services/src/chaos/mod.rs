@@ -7,8 +7,9 @@ mod services;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Availability, FailureAction};
+use model::{Availability, FailureAction, StackSpec, StartMode, SuspensionKind};
 use orchestrator::autoscale::Usage;
+use orchestrator::stack::Operation;
 use spec::Timestamp;
 
 use crate::World;
@@ -42,7 +43,9 @@ pub fn live(seed: u64, tell: &mut dyn FnMut(&str)) -> Life {
     for _ in 0..events {
         let event = chaos.draw();
         tell(&format!("{:>9} ms  {event:?}", chaos.passed_ms()));
+        let before = chaos.suspended();
         chaos.apply_event(event);
+        chaos.check_suspended(&before, event);
     }
     tell(&format!("{:>9} ms  all is well", chaos.passed_ms()));
     chaos.end();
@@ -88,6 +91,10 @@ enum Event {
     Deploy(u64),
     RollBackStack,
     RemoveStack,
+    /// Deploys the stack as `up --no-start` does.
+    Create(u64),
+    /// An operation on some services of the stack.
+    Operate(&'static [&'static str], Operation),
     /// Sets the load that the tasks of `web` share, in tenths of a CPU, for a number of ticks of
     /// five seconds.
     Load(u64, u64),
@@ -135,7 +142,7 @@ impl Chaos {
     fn draw(&mut self) -> Event {
         let rng = &mut self.rng;
         let node = NODES[usize::try_from(rng.below(NODES.len() as u64)).unwrap_or(0)];
-        match rng.below(32) {
+        match rng.below(37) {
             0 => Event::Crash(node),
             1 | 2 => Event::Restart(node),
             3 => Event::Partition(node),
@@ -173,6 +180,8 @@ impl Chaos {
             28 => Event::Cancel,
             29 => Event::Pass(1 + rng.below(400_000)),
             30 => Event::Pass(1 + rng.below(40_000)),
+            31 => Event::Create(1 + rng.below(3)),
+            32..=35 => Event::Operate(part_of_shop(rng), operation(rng)),
             _ => Event::Pass(1 + rng.below(500)),
         }
     }
@@ -232,6 +241,12 @@ impl Chaos {
             Event::RunAgain => world.update("once", |spec| spec.task.force += 1),
             // It may be on its way out, or not be there.
             Event::Deploy(version) => drop(world.deploy(&services::shop(version))),
+            Event::Create(version) => drop(world.deploy(&StackSpec {
+                start: StartMode::Nothing.into(),
+                ..services::shop(version)
+            })),
+            // A paused service can't be started, nor one paused that is being updated.
+            Event::Operate(names, operation) => drop(world.operate(names, operation)),
             Event::RollBackStack => drop(world.roll_back_stack("shop", None)),
             Event::RemoveStack => {
                 if world.view().stacks().named("shop").is_some() {
@@ -240,6 +255,32 @@ impl Chaos {
             }
             Event::Load(tenths, ticks) => self.load(tenths as f64 / 10.0, ticks),
             Event::Pass(ms) => world.run_for(Duration::from_millis(ms)),
+        }
+    }
+
+    /// Returns the services that are stopped or paused.
+    fn suspended(&self) -> BTreeMap<String, SuspensionKind> {
+        let services = self.world.view().services().iter();
+        services
+            .filter(|service| !service.removing)
+            .filter_map(|service| Some((service.spec.name.clone(), service.suspended()?)))
+            .collect()
+    }
+
+    /// Only a command for its stack changes whether a service is stopped or paused.
+    fn check_suspended(&self, before: &BTreeMap<String, SuspensionKind>, event: Event) {
+        let is_command = matches!(
+            event,
+            Event::Deploy(_)
+                | Event::Create(_)
+                | Event::Operate(..)
+                | Event::RollBackStack
+                | Event::RemoveStack
+        );
+        let after = self.suspended();
+        if !is_command && after != *before {
+            self.world
+                .panic(&format!("{event:?} has changed {before:?} to {after:?}"));
         }
     }
 
@@ -273,4 +314,27 @@ impl Chaos {
 
 fn zone(rng: &mut Rng) -> &'static str {
     if rng.once_in(2) { "a" } else { "b" }
+}
+
+fn part_of_shop(rng: &mut Rng) -> &'static [&'static str] {
+    match rng.below(4) {
+        0 => &["shop_db"],
+        1 => &["shop_front"],
+        _ => &["shop_db", "shop_migrate", "shop_front"],
+    }
+}
+
+fn operation(rng: &mut Rng) -> Operation {
+    match rng.below(10) {
+        0..=2 => Operation::Stop { timeout_ms: None },
+        3 | 4 => Operation::Start,
+        5 => Operation::Kill,
+        6 => Operation::Pause,
+        7 => Operation::Unpause,
+        8 => Operation::RemoveContainers,
+        _ => Operation::Restart {
+            timeout_ms: None,
+            with_dependents: rng.once_in(2),
+        },
+    }
 }

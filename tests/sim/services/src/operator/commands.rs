@@ -9,7 +9,7 @@ use model::{
     VolumeOperation, VolumeRequest,
 };
 use orchestrator::reaper::may_run_unseen;
-use orchestrator::stack::{self, DeploymentPlan};
+use orchestrator::stack::{self, DeploymentPlan, Operation};
 use orchestrator::volumes::{self, Fences, Policies};
 use orchestrator::{check, service};
 use scenario::{Action, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction};
@@ -102,6 +102,10 @@ impl Simulation {
                 return Ok(Some(Awaited::StackRemoval(name.clone())));
             }
             Action::Scale(name, replicas) => self.scale(name, *replicas, warnings)?,
+            Action::Stop(stack, name) => {
+                self.operate_service(stack, name, Operation::Stop { timeout_ms: None })?;
+            }
+            Action::Start(stack, name) => self.operate_service(stack, name, Operation::Start)?,
             Action::Run(node, volume) => {
                 self.hosts[node.index()].run_guest(&self.state, volume, self.now)?;
             }
@@ -272,6 +276,22 @@ impl Simulation {
         let applied = service::apply_spec(view, Some(known), spec, &known.stack_id, self.now, ids);
         told.extend(volumes::ended_protection(view, &applied.changes));
         self.commit(applied.changes);
+        Ok(())
+    }
+
+    fn operate_service(
+        &mut self,
+        stack: &str,
+        name: &str,
+        operation: Operation,
+    ) -> Result<(), Box<dyn Error>> {
+        let known = self.state.services().named(&format!("{stack}_{name}"));
+        let known = known.filter(|found| !found.removing);
+        let known = known.ok_or("no such service")?;
+
+        let ids = &mut || new_id(&mut self.rng);
+        let changes = stack::operate(&self.state, &[known], operation, self.now, ids)?;
+        self.commit(changes);
         Ok(())
     }
 

@@ -72,7 +72,11 @@ fn show_service(
     });
     scenario::Service {
         template,
-        replicas: mode.replicas,
+        replicas: if service.is_stopped() {
+            0
+        } else {
+            mode.replicas
+        },
         has_backups,
         has_failing_site: false,
         verdicts: Vec::new(),

@@ -1,13 +1,14 @@
-//! The results of deployments.
+//! The results of deployments, and operations on their services.
 
 use std::collections::BTreeMap;
 
 use model::{Deployment, Service};
-use orchestrator::stack::{self, Observations, OutcomeTracker};
+use orchestrator::stack::{self, Observations, Operation, OperationError, OutcomeTracker};
 use orchestrator::status;
 use spec::Timestamp;
 
 use super::World;
+use crate::leader::new_id;
 
 impl World {
     /// Returns the record of a deployment; `None` if the stack doesn't have it, or no longer.
@@ -15,6 +16,20 @@ impl World {
         let stack = self.state.stacks().named(stack)?;
         let id = Deployment::id_of(&stack.id, number);
         self.state.deployments().get(&id).map(|record| &**record)
+    }
+
+    /// Stops, starts, pauses or restarts services of one stack. Unknown names are skipped.
+    pub fn operate(&mut self, names: &[&str], operation: Operation) -> Result<(), OperationError> {
+        let services: Vec<&Service> = names
+            .iter()
+            .filter_map(|name| self.state.services().named(name).map(AsRef::as_ref))
+            .filter(|service: &&Service| !service.removing)
+            .collect();
+
+        let ids = &mut || new_id(&mut self.rng);
+        let changes = stack::operate(&self.state, &services, operation, self.now, ids)?;
+        self.commit(changes);
+        Ok(())
     }
 
     /// Lets the leader record the results that are known. Simulated sites get no requests.

@@ -12,3 +12,4 @@ mod lifecycle;
 mod neighbours;
 mod pods;
 mod scenarios;
+mod suspension;

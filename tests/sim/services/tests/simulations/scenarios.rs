@@ -89,6 +89,27 @@ fn a_failover_uses_the_files_that_a_repaired_disk_has_kept() {
 }
 
 #[test]
+fn a_stopped_service_writes_nothing_until_it_is_started_where_its_data_is() {
+    for meanwhile in [
+        "move spare",
+        "drain home",
+        "snapshot",
+        "backup",
+        "failover",
+        "power-off home",
+    ] {
+        let stopped = format!(
+            "up shop copies=1 backup=true failover=true; wait; stop shop; wait; {meanwhile}; wait"
+        );
+        let script = format!("{stopped}; start shop");
+        let found = findings(Simulation::default, &script.parse().unwrap());
+        assert!(found.is_empty(), "{script}: {:?}", found[0].violation);
+        assert_eq!(lines_after(&script), [0, 1, 6], "{script}");
+    }
+    assert_eq!(observation_after("up shop; stop shop").problems, [""; 0]);
+}
+
+#[test]
 fn an_earlier_backup_is_restored_by_its_id() {
     let script = "up shop backup=true; backup; scale-web shop; backup; restore-by-id";
     assert_eq!(lines_after(script), [0, 4]);

@@ -134,7 +134,7 @@ pub(crate) fn environment(files: &[PathBuf], given: &[String]) -> Result<Vec<Str
     })?)
 }
 
-fn labels(spec: &RunSpec) -> Result<BTreeMap<String, String>> {
+pub(super) fn labels(spec: &RunSpec) -> Result<BTreeMap<String, String>> {
     let mut all = Vec::new();
     for file in &spec.label_files {
         all.extend(read_env_file(file)?);
@@ -245,7 +245,7 @@ fn save(base: &Base, record: &Record) -> Result<()> {
 
 /// The request with ids in place of the names of other containers, which may be renamed, and with
 /// the path of its runtime.
-fn by_id(base: &Base, spec: &RunSpec) -> Result<RunSpec> {
+pub(super) fn by_id(base: &Base, spec: &RunSpec) -> Result<RunSpec> {
     let mut spec = spec.clone();
     for attach in &mut spec.networks {
         if let NetworkAttach::Container(other) = attach {

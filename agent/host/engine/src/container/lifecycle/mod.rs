@@ -12,6 +12,7 @@ pub(crate) mod operation;
 pub(crate) mod process;
 pub(crate) mod remove;
 pub(crate) mod retire;
+pub(crate) mod reuse;
 pub(crate) mod start;
 pub(crate) mod stop;
 #[cfg(test)]

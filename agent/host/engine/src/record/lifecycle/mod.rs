@@ -145,6 +145,8 @@ pub(crate) enum Input {
     HostWentDown,
     TornDown,
     PolicyRemoved,
+    /// A container that doesn't run is given to a new request, and forgets its last exit.
+    Reused,
 }
 
 /// The next thing to do for a container.
@@ -223,7 +225,9 @@ impl Lifecycle {
             }
             Input::TornDown if !is_running => self.phase = Phase::Idle,
             Input::PolicyRemoved if self.awaits_backoff() => self.want(DesiredState::Nothing),
+            Input::Reused if !is_running && !self.is_being_removed() => self = Lifecycle::default(),
             Input::KeepRunning
+            | Input::Reused
             | Input::Launching(_)
             | Input::Exited(_)
             | Input::TornDown
