@@ -132,6 +132,7 @@ fn proto_files_and_model_say_the_same() {
         "StoredOverride" => model::volume::StoredOverride::is_valid(number),
         "Inheritance" => model::volume::Inheritance::is_valid(number),
         "PeriodicWork" => model::periodic::PeriodicWork::is_valid(number),
+        "ShareKind" => model::ShareKind::is_valid(number),
         "ClaimState" => model::ClaimState::is_valid(number),
         other => panic!("the enum {other} is not in this table"),
     };

@@ -79,10 +79,10 @@ pub use naming::{ComposeNaming, ComposeOrigin, short_name};
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{
     AddressRange, Availability, Certificate, ManagerMember, Node, NodeDescription, NodeRole,
-    NodeShutdown, NodeSpec, NodeState, NodeStatus, Platform, Resources, ShutdownPhase,
+    NodeShutdown, NodeSpec, NodeState, NodeStatus, Resources, ShutdownPhase,
 };
 pub use periodic::PeriodicJob;
-pub use placement::{Placement, SpreadPreference};
+pub use placement::{Placement, Platform, SpreadPreference};
 pub use port::{HostIpError, PortProtocol, PortSpec, PublishMode};
 pub use readiness::{ExpectedPorts, Listening};
 pub use reason::{Reason, ReasonKind};

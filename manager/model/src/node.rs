@@ -7,7 +7,7 @@ use std::str::FromStr;
 use spec::Timestamp;
 
 use crate::hosts::NodeHosts;
-use crate::{Meta, NodeStorage};
+use crate::{Meta, NodeStorage, Platform};
 
 /// A machine of the cluster.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -138,17 +138,6 @@ pub struct AddressRange {
     /// The length of the prefix, in bits.
     #[prost(uint32, tag = "2")]
     pub prefix_length: u32,
-}
-
-/// Operating system and architecture, as in the OCI image specification.
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Platform {
-    /// The operating system, such as `linux`.
-    #[prost(string, tag = "1")]
-    pub os: String,
-    /// The architecture, such as `amd64` or `arm64`.
-    #[prost(string, tag = "2")]
-    pub architecture: String,
 }
 
 /// What a node has.

@@ -14,7 +14,7 @@ pub struct Placement {
     pub max_replicas_per_node: u64,
     /// Platforms that its image runs on; none for any.
     #[prost(message, repeated, tag = "4")]
-    pub platforms: Vec<crate::Platform>,
+    pub platforms: Vec<Platform>,
     /// Whether running tasks are moved to nodes that have fewer.
     #[prost(bool, tag = "5")]
     pub rebalance: bool,
@@ -52,4 +52,15 @@ pub struct SpreadPreference {
     /// preference only.
     #[prost(uint32, tag = "2")]
     pub max_skew: u32,
+}
+
+/// Operating system and architecture, as in the OCI image specification.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct Platform {
+    /// The operating system, such as `linux`.
+    #[prost(string, tag = "1")]
+    pub os: String,
+    /// The architecture, such as `amd64` or `arm64`.
+    #[prost(string, tag = "2")]
+    pub architecture: String,
 }

@@ -120,6 +120,7 @@ impl Engine {
     /// Removes what the previous script has left, and begins a new one.
     pub(crate) fn reset(&mut self) {
         self.clear();
+        self.passed_on.clear();
         self.sh("$engine image inspect $PLAIN $STATEFUL || { $engine pull $PLAIN; $engine pull $STATEFUL; }").ok();
         self.sh(PRELUDE).ok();
 
@@ -171,7 +172,7 @@ impl Engine {
         for container in self.settled_containers() {
             let id = text(&container["Id"]);
             let state = &container["State"];
-            let name = name_of(&container);
+            let name = text(&container["Name"]).replace('/', "");
             let change = match self.known.insert(id) {
                 true => "new",
                 false if state["StartedAt"].as_str() > Some(begun) => "started",
@@ -205,19 +206,15 @@ impl Engine {
         eventually("the containers settle", || {
             let list = "set -- $($engine ps -aq); if [ $# = 0 ]; then echo []; else $engine inspect $@; fi";
             let mut all: Vec<Value> = serde_json::from_str(&self.sh(list).stdout).ok()?;
-            all.sort_by_key(|one| (name_of(one), Reverse(text(&one["Created"]))));
-            all.dedup_by_key(|one| name_of(one));
+            all.sort_by_key(|one| (slot_of(one), Reverse(text(&one["Created"]))));
+            all.dedup_by_key(|one| slot_of(one));
             (!all.iter().any(is_changing)).then_some(all)
         })
     }
 
     fn observe_volumes(&self, line: usize, facts: &mut Facts) {
-        let entries = fs::read_dir(&self.volumes).expect("the volumes").flatten();
-        for entry in entries.filter(|entry| entry.path().join("_data").is_dir()) {
-            let name = entry.file_name().display().to_string();
-            if is_of_cluster(&name) {
-                continue;
-            }
+        let names = self.sh("$engine volume ls -q").ok().lines();
+        for name in names.into_iter().filter(|name| !is_of_cluster(name)) {
             let marker = self.marker(&name, line, "no container");
             let kept = if self.passed_on.contains(&name) {
                 "passed on"
@@ -273,7 +270,7 @@ fn push_images(registry: &Registry) -> String {
 }
 
 /// Returns the name of a container, or for a task the name that Compose has for its slot.
-fn name_of(container: &Value) -> String {
+fn slot_of(container: &Value) -> String {
     let task = text(&container["Config"]["Labels"][TASK_NAME]);
     match task.rsplit_once('.') {
         Some((slot, _)) if !slot.contains("-run-") => slot.replace(['_', '.'], "-"),

@@ -24,7 +24,14 @@ use engine::{Engine, Outcome};
 use script::Script;
 use tests::intended_differences;
 
-const REPLACED: &str = "new running/started running";
+/// How the differences end after which both engines are still in the same state: a stack restarts
+/// a service in a new container, and doesn't repeat one that has finished.
+const HARMLESS_IN_A_STACK: [&str; 4] = [
+    "new running/started running",
+    "new exited/started exited",
+    "old exited/started exited",
+    "passed on/kept",
+];
 
 /// What a run of one script on both engines has shown.
 #[derive(Default)]
@@ -147,9 +154,8 @@ fn compare(engines: &mut [Engine; 2], script: &Script) -> Comparison {
             found.intended.insert(row);
         }
         let is_lasting = |(fact, text): (&&str, &String)| {
-            // A stack restarts a service in a new container, which is otherwise the same.
-            let is_replaced = command.contains(" restart") && text.ends_with(REPLACED);
-            *fact != engine::RESULT && !is_replaced
+            let is_harmless = HARMLESS_IN_A_STACK.iter().any(|end| text.ends_with(end));
+            *fact != engine::RESULT && !(is_harmless && engines[0].is_cluster())
         };
         if different.iter().any(is_lasting) {
             break;

@@ -9,7 +9,7 @@ pub(crate) const PRELUDE: &str = r#"# Run this in an empty directory called shop
 # export PLAIN and STATEFUL: busybox, and a busybox with `VOLUME /image`.
 $engine volume create outside; $engine volume create foreign
 tee compose.yaml other.yml >typo.yml <<'END'
-x-base: &base {image: $PLAIN, command: sleep 999, stop_signal: SIGKILL, restart: "no"}
+x-base: &base {image: $PLAIN, command: sleep 999, stop_signal: SIGKILL}
 volumes: {one: {}, two: {name: shop_two, external: "${EXTERNAL:-false}"}, outside: {external: true}, foreign: {name: foreign}}
 networks: {back: {}}
 services:

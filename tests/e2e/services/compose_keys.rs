@@ -78,8 +78,12 @@ fn a_pair_with_one_network_survives_an_update_a_failed_update_a_crash_and_a_drai
         prints 'sleep 9998' on app ps
         comes_back code 1 env VPN=false minictl up -d
         minictl up -d
-        crash() {{ on vpn 'pkill -9 -f "^sleep 9998"' || true; }}
+        crash() {{ on vpn 'kill -9 2' || true; }}
         comes_back crash
+        stop_and_start() {{ minictl compose stop "$@"; minictl compose start; }}
+        comes_back stop_and_start
+        comes_back stop_and_start vpn
+        comes_back minictl compose restart vpn
 
         old=$(node_of app)
         comes_back minictl node drain $old
@@ -122,18 +126,18 @@ fn hooks_run_alike_in_a_project_and_in_a_stack() {
         is '1000 600' on web 'stat -c \"%u %a\" /data/log'
         is 0077 on web umask
         is 0 minictl compose exec -u root web cat /tmp/started
-        on web 'test -e /scratch/ready'
         on web 'test ! -e /run/secrets/admin'
 
         minictl up -d
         export VERSION=2
         minictl up -d
         is '1 hook 1000 key 2 hook 1000 key' on web 'cat /data/log'
+        on web 'test -e /scratch/ready'
         is '1 1' on web 'cat /data/stopped'
 
-        refuses 'no schema' env VERSION=3 HOOK='echo no $((1)) | sed s/1/schema/; false' minictl up -d
+        code 1 env VERSION=3 HOOK=false minictl up -d
         eventually is 2 on web 'echo $VERSION'
-        refuses 'no cache' env VERSION=4 AFTER='echo no $((1)) | sed s/1/cache/; false' minictl up -d
+        refuses 'no cache' env VERSION=4 AFTER='echo no 1 | sed s/1/cache/; false' minictl up -d
         eventually is 2 on web 'echo $VERSION'
         minictl down -v";
     with_file(&cluster, HOOKS, &format!("LOCAL=--local {steps}"));
@@ -178,11 +182,15 @@ fn up_gives_containers_the_names_labels_and_restarts_of_compose() {
         export VERSION=2
         minictl up -d
         eventually is 'database shop-web-1 shop-web-2' containers
-        is 2 minictl exec shop-web-1 printenv VERSION
+        is 2 minictl exec shop-web-1 sh -c 'echo $VERSION'
         code 1 env VERSION=3 RUN=false minictl up -d
         eventually is 'database shop-web-1 shop-web-2' containers
-        is 2 minictl exec shop-web-1 printenv VERSION
+        is 2 minictl exec shop-web-1 sh -c 'echo $VERSION'
         minictl up -d
+        old=$(minictl inspect -f '{{.Id}}' shop-web-2)
+        minictl compose stop web
+        minictl compose start web
+        is $old minictl inspect -f '{{.Id}}' shop-web-2
 
         old=$(minictl inspect -f '{{.Id}}' database)
         minictl kill database
@@ -202,6 +210,7 @@ const OF_THE_HOST: &str = "
 services:
   lan:
     <<: *idle
+    deploy: {placement: {constraints: [node.hostname == node2]}}
     networks: {default: , lan: {ipv4_address: 192.168.77.9, gw_priority: 1, interface_name: lan0}}
   port:
     <<: *idle
@@ -258,7 +267,7 @@ fn a_network_or_an_address_of_a_host_keeps_a_task_on_its_node() {
         prints 'nothing to change' minictl up -d
 
         minictl node update --availability drain node2
-        eventually prints 'node.id' minictl service ps --no-trunc shop_lan
+        eventually prints 'node.id' minictl service ps --no-trunc shop_port
         is node2 node_of lan port
         minictl down -v
         minictl rm -f neighbour
@@ -271,4 +280,41 @@ fn a_network_or_an_address_of_a_host_keeps_a_task_on_its_node() {
         (!networks.lines().concat().contains("shop_lan")).then_some(())
     });
     cluster.sh("node2", "ip link delete cable").ok();
+}
+
+const BUILT: &str = r#"
+services:
+  web:
+    <<: *idle
+    image: ${NAME:-127.0.0.1:5000/absent}
+    build: {dockerfile_inline: "FROM $IMAGE\nRUN echo ${VERSION:-1} >/built"}
+  worker:
+    <<: *idle
+    image: ${NAME:-127.0.0.1:5000/absent}"#;
+
+#[test]
+fn a_service_with_build_and_image_is_built_if_it_can_not_be_pulled() {
+    let Some(cluster) = cluster(1, 1) else { return };
+
+    let script = format!(
+        "
+        are_built() {{ is $1 on web 'cat /built'; is $1 on worker 'cat /built'; }}
+        minictl up -d
+        are_built 1
+        export VERSION=2
+        minictl up -d --no-build
+        are_built 1
+        is 2 minictl compose run --build web cat /built
+        minictl up -d
+        are_built 2
+
+        export NAME={BUSYBOX}
+        minictl up -d --pull always
+        on web 'test ! -e /built'
+        prints 'nothing to change' minictl up -d
+        minictl up -d --build
+        are_built 2
+        minictl down"
+    );
+    with_file(&cluster, BUILT, &script);
 }

@@ -91,7 +91,7 @@ fn stopped_services_come_back_in_their_containers() {
         code 137 minictl compose wait db web
         minictl up -d; prints layer minictl compose exec web cat /file
         minictl compose pause db; minictl compose stop db; code 3 minictl compose wait db
-        minictl compose run web true; are 'db running web running'
+        minictl compose run web true; eventually are 'db running web running'
 
         prints 'No stopped containers' with_stderr minictl compose rm -f
         minictl compose rm -fsv web; are 'db running'

@@ -13,8 +13,9 @@ use spec::security::{CapabilityName, SecurityOption, Sysctl};
 use spec::signal;
 use spec::user::User;
 
+use super::names::names_owner;
 use super::tables::Tables;
-use super::{health, options, shares};
+use super::{health, options};
 use crate::error::Result;
 use crate::request::Dialect;
 use crate::tree::{Key, Value};
@@ -180,7 +181,7 @@ fn devices(view: &View<'_>) -> Result<Vec<String>> {
 
 fn namespace(view: &View<'_>, words: &[&'static str]) -> Result<String> {
     let text = view.text()?;
-    if shares::names_owner(text) {
+    if names_owner(text) {
         // The task has it among its shares.
         return Ok(String::new());
     }

@@ -11,9 +11,9 @@ use spec::network_driver::{Driver, InterfaceOptions};
 use spec::subnet::{Subnet, SubnetKeys};
 use spec::suggest::did_you_mean;
 
-use super::names::full;
+use super::names::{full, names_owner};
+use super::options;
 use super::tables::Tables;
-use super::{options, shares};
 use crate::error::Result;
 use crate::host;
 use crate::resolve::DEFAULT_NETWORK;
@@ -167,7 +167,7 @@ pub(super) fn attachments(
 /// Returns the network that `network_mode` names; `None` for that of another container.
 fn of_mode(view: &View<'_>) -> Result<Option<NetworkAttachment>> {
     let network = match view.text()? {
-        text if shares::names_owner(text) => return Ok(None),
+        text if names_owner(text) => return Ok(None),
         "host" => "host",
         "none" => "none",
         // `bridge`, or any other network of the host.

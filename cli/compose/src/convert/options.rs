@@ -7,7 +7,7 @@ use spec::mode::{CgroupMode, UsernsMode, UtsMode};
 use spec::network::{ContainerLink, MacAddress};
 use spec::port::ExposedPort;
 
-use super::shares;
+use super::names::names_owner;
 use crate::error::Result;
 use crate::view::{Fields, View};
 
@@ -16,7 +16,7 @@ const DEFAULT_RUNTIMES: [&str; 3] = ["runc", "crun", "io.containerd.runc.v2"];
 
 pub(super) fn read(fields: &Fields<'_>) -> Result<ContainerOptions> {
     if let (Some(links), Some(mode)) = (fields.get("external_links"), fields.get("network_mode"))
-        && (shares::names_owner(mode.text()?) || matches!(mode.text()?, "host" | "none"))
+        && (names_owner(mode.text()?) || matches!(mode.text()?, "host" | "none"))
     {
         return Err(links.fault("only a service with a network of its own can have links"));
     }

@@ -155,16 +155,17 @@ fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
     } = Entry::read(view)?;
 
     // Only one node has such an address.
-    let usual_mode = match host_ip {
-        Some(address) if !address.is_loopback() && !address.is_unspecified() => PublishMode::Host,
-        _ => PublishMode::Ingress,
+    let is_of_one_node = host_ip.is_some_and(|it| !it.is_loopback() && !it.is_unspecified());
+    let mode = match mode.unwrap_or(PublishMode::Ingress) {
+        PublishMode::Ingress if is_of_one_node => PublishMode::Host,
+        mode => mode,
     };
     let spec = |target: u16, published: u16| PortSpec {
         name: name.clone(),
         protocol: PortProtocol::from(protocol) as i32,
         target: u32::from(target),
         published: u32::from(published),
-        mode: mode.unwrap_or(usual_mode) as i32,
+        mode: mode as i32,
         host_ip: host_ip
             .map(|address| address.to_string())
             .unwrap_or_default(),

@@ -111,7 +111,7 @@ fn own_keys(item: &View<'_>) -> Result<Map> {
         } else if name == "per_replica" {
             if !value.node.is_null() && value.boolean()? {
                 return Err(value.fault(
-                    "a hook runs once for all replicas; run the command in the `entrypoint` instead",
+                    "a hook for each replica is not supported; run the command in the `entrypoint` instead",
                 ));
             }
         } else if !name.starts_with("x-") {

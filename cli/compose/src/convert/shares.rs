@@ -5,16 +5,11 @@ use model::{MountKind, MountSpec, Share, ShareKind};
 use spec::mount::VolumesFrom;
 
 use super::depends::ServiceDependency;
-use super::names::full;
+use super::names::{full, names_owner};
 use super::service::Service;
 use super::tables::Tables;
 use crate::error::Result;
 use crate::view::{Fields, View};
-
-/// Whether the value of `network_mode`, `pid` or `ipc` names another container.
-pub(super) fn names_owner(text: &str) -> bool {
-    text.starts_with("service:") || text.starts_with("container:")
-}
 
 /// Reads the keys. The services that they name are added to `dependencies`.
 pub(super) fn read(

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use model::{STACK_LABEL, ServiceSpec};
+use model::{ComposeOrigin, STACK_LABEL, ServiceSpec};
 
-use crate::{Request, Source, load, load_project};
+use crate::{Dialect, Project, Request, Source, load, load_project};
 
 const REFERENCE: &str = include_str!("../../../../docs/reference/compose-files.md");
 
@@ -98,6 +98,7 @@ storage_opt: {size: 1g}
 use_api_socket: true
 userns_mode: auto
 uts: host
+umask: '0077'
 external_links: [other]
 post_start: [{command: 'true'}]
 pre_start: [{command: 'true'}]
@@ -136,7 +137,7 @@ x-mode: http
 /// The result of loading a file.
 #[derive(Debug, PartialEq)]
 enum Loaded {
-    /// The service `web`, unless it is left out; and all else that one host gets for it.
+    /// The service `web`, unless it is left out; and the options that are not in its spec.
     Followed(Option<Box<ServiceSpec>>, String),
     Warned,
     Refused(String),
@@ -159,28 +160,37 @@ configs: {{settings: {{content: a}}}}"
         stack: "shop".to_owned(),
         files: vec![Source::Stdin(text)],
         directory: directory.path().to_owned(),
+        dialect: Dialect::Compose,
         ..Request::default()
     };
     let web = |spec: &ServiceSpec| {
         let mut spec = Box::new(spec.clone());
         spec.task.container.labels.remove(STACK_LABEL);
+        // Each sample is in a directory of its own.
+        if let Some(naming) = &mut spec.task.naming {
+            naming.origin = ComposeOrigin::default();
+        }
         (spec.name == "shop_web").then_some(spec)
+    };
+    let options = |project: &Project| {
+        let service = project.services.iter().find(|one| one.name == "web");
+        format!("{:?}", service.map(|service| &service.host))
     };
     let project = match load_project(&request) {
         Err(error) => Loaded::Refused(error.to_string()),
         Ok((_, warnings)) if !warnings.is_empty() => Loaded::Warned,
         Ok((project, _)) => {
-            let mut services = project.services.iter();
-            let service = services.find(|service| service.name == "web");
-            let host = service.map(|service| service.host.clone());
-            let spec = service.and_then(|service| web(&service.spec));
-            Loaded::Followed(spec, format!("{:?}", host.unwrap_or_default()))
+            let spec = project.services.iter().find_map(|one| web(&one.spec));
+            Loaded::Followed(spec, options(&project))
         }
     };
     let stack = match load(&request) {
         Err(error) => Loaded::Refused(error.to_string()),
         Ok(loaded) if !loaded.warnings.is_empty() => Loaded::Warned,
-        Ok(loaded) => Loaded::Followed(loaded.stack.services.iter().find_map(web), String::new()),
+        Ok(loaded) => Loaded::Followed(
+            loaded.stack.services.iter().find_map(web),
+            options(&loaded.sources),
+        ),
     };
     [project, stack]
 }
@@ -236,17 +246,20 @@ fn each_key_of_the_reference_has_a_sample() {
 fn each_key_means_the_same_or_warns_or_is_in_the_table_of_differences() {
     let listed = keys_in_table("On one host");
     let [plain_project, plain_stack] = both_ways("");
-    let Loaded::Followed(_, plain_options) = &plain_project else {
-        panic!("{plain_project:?}");
+    let (Loaded::Followed(_, of_plain_project), Loaded::Followed(_, of_plain_stack)) =
+        (&plain_project, &plain_stack)
+    else {
+        panic!("{plain_project:?}, {plain_stack:?}");
     };
     let mut unlisted = Vec::new();
     for (key, keys) in SAMPLES.trim().lines().map(place) {
         let [project, stack] = both_ways(&keys);
         let is_alike = match (&project, &stack) {
-            (Loaded::Followed(one, options), Loaded::Followed(other, _)) => {
+            (Loaded::Followed(one, of_project), Loaded::Followed(other, of_stack)) => {
                 let has_effect = project != plain_project && stack != plain_stack;
-                let is_left_out = one.is_none();
-                has_effect && one == other && (is_left_out || options == plain_options)
+                let is_read_by_both =
+                    (of_project == of_plain_project) == (of_stack == of_plain_stack);
+                has_effect && one == other && is_read_by_both
             }
             (Loaded::Warned, Loaded::Warned) => true,
             // Otherwise a mistake in a sample would go unnoticed.

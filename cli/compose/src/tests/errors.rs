@@ -232,7 +232,7 @@ fn values_of_a_service() {
     service(
         "network_mode: service:x",
         "network_mode",
-        "can't share a network namespace",
+        "service `x` does not exist",
     );
     service(
         "network_mode: host\nnetworks: [front]",
@@ -298,7 +298,7 @@ fn values_of_a_service() {
         "`x` is not a valid number of attempts",
     );
     service("platform: a/b/c/d", "platform", "not a valid platform");
-    service("pid: service:x", "pid", "can't share a namespace");
+    service("pid: service:x", "pid", "service `x` does not exist");
     service("oom_score_adj: 2000", "oom_score_adj", "from -1000 to 1000");
     service("mem_limit: 512", "mem_limit", "is too low");
     service(

@@ -89,7 +89,6 @@ configs:
 # unsupported.yml:13:23: services.web.logging.driver: logging driver `gelf` is not supported: logs stay on the task's node, and `service logs` shows them
 # unsupported.yml:14:5: services.web.x-gate-timout: unknown extension; did you mean `x-gate-timeout`?
 # unsupported.yml:16:30: services.web.configs[0].mode: is read as a decimal number (mode 0670); write 0440 for octal
-# unsupported.yml:17:5: services.web.blkio_config: disk I/O limits are not supported
 # unsupported.yml:23:21: services.db.environment[0]: MISSING is not set; using an empty string; write `${MISSING:-}` to allow that, or `$$` for a dollar sign
 # unsupported.yml:27:15: services.db.platform: nodes are chosen by linux/arm; the variant v7 is ignored
 # unsupported.yml:31:7: services.job.depends_on.once: `once` must complete first, so it is restarted only on failure; set `restart: on-failure` there to make this explicit

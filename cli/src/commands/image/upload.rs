@@ -21,32 +21,34 @@ pub(crate) fn push(
     invocation: &Invocation,
 ) -> Result<(), Failure> {
     let image = engine.images().get(&reference.canonical())?;
-    push_as(engine, &image, reference, quiet, invocation)
+    let summary = push_as(engine, &image, reference, invocation)?;
+
+    print(&if quiet {
+        format!("{}\n", reference.in_cluster())
+    } else {
+        summary
+    })
 }
 
-/// Works like [`push`], for an image that need not have that name on this host.
+/// Works like [`push`], for an image that need not have that name on this host. Returns the lines
+/// that say what was sent and stored.
 pub(crate) fn push_as(
     engine: &Engine,
     image: &Image,
     reference: &Reference,
-    quiet: bool,
     invocation: &Invocation,
-) -> Result<(), Failure> {
+) -> Result<String, Failure> {
     let name = reference.in_cluster();
     let id = format!("{name}@{}", image.id);
-    if let Some(summary) = upload(engine, image, &name, invocation)?.filter(|_| !quiet) {
-        print(&summary)?;
-    }
+    let sent = upload(engine, image, &name, invocation)?.unwrap_or_default();
 
     let stored = wait_for_managers(&invocation.client()?, &id)?;
     for problem in &stored.problems {
         warn(&format!("a manager will get the image later: {problem}"));
     }
-    print(&if quiet {
-        format!("{name}\n")
-    } else {
-        format!("Stored on {}\n{id}\n", stored.managers.join(", "))
-    })
+
+    let managers = stored.managers.join(", ");
+    Ok(format!("{sent}Stored on {managers}\n{id}\n"))
 }
 
 /// Sends an image to the manager that we talk to. Returns a line about the layers that it lacked;

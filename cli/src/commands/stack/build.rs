@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use compose::{Project, Service, built_image};
+use console::print_stderr;
 use engine::{Platform, Reference};
 use model::image::CLUSTER_PREFIX;
 use model::pinning::pin;
@@ -37,7 +38,8 @@ pub(crate) fn build(
         let name = spec.task.container.image.clone();
         if !is_plan {
             let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
-            upload::push_as(&engine, image, &reference, false, invocation)?;
+            // The standard output of `compose run --build` is that of its command.
+            print_stderr(&upload::push_as(&engine, image, &reference, invocation)?);
         }
 
         let Platform {

@@ -17,7 +17,7 @@ use crate::registry::runs;
 /// What the command line says about builds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Builds {
-    /// A service that runs a built image is built again. Another one is built if it can't be pulled.
+    /// A service that runs a built image is built again, and another if it can't be pulled.
     #[default]
     AsNeeded,
     /// `--pull always`: each service is pulled if it can be.

@@ -67,7 +67,7 @@ pub use writers::is_going;
 pub(crate) use writers::{check_orphans, check_owner, other_writer, writes_of};
 
 use crate::constraint::Constraint;
-use crate::pod;
+use crate::pod::members;
 use crate::service::slots::{NodeCondition, node_condition};
 
 /// A volume or a path of the node that a slot mounts.
@@ -326,7 +326,7 @@ fn pod_slots<'a>(
     service: &Service,
     task: &TaskSpec,
 ) -> impl Iterator<Item = (&'a Service, u64)> + use<'a> {
-    let others = pod::others(view, service, task).into_iter();
+    let others = members::others(view, service, task).into_iter();
     others
         .filter(|other| !other.spec.is_global())
         .flat_map(|other| (1..=slot_count(other).max(1)).map(move |slot| (other, slot)))

@@ -4,6 +4,7 @@
 //! The deployment adds a constraint, so that everything which places or moves tasks and volumes
 //! follows it, and `service inspect` shows it.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::Ipv4Net;
@@ -17,8 +18,8 @@ use crate::service::slots::{NodeCondition, condition_of};
 /// got another one.
 pub(super) fn keep_on_nodes(view: &View, stack: &mut StackSpec) -> Vec<String> {
     let mut warnings = Vec::new();
-    // The services on a macvlan network only find each other on the same node.
-    let mut of_stack: Option<&Node> = None;
+    // The services on one macvlan network only find each other on the same node.
+    let mut by_network: BTreeMap<String, &Node> = BTreeMap::new();
 
     for service in &mut stack.services {
         if service.is_global() || stack.untouched.contains(&service.name) {
@@ -28,7 +29,9 @@ pub(super) fn keep_on_nodes(view: &View, stack: &mut StackSpec) -> Vec<String> {
             continue;
         };
         if let Some(node_id) = service.task.placement.kept_on() {
-            of_stack = of_stack.or(view.nodes().get(node_id).map(AsRef::as_ref));
+            if let Some(node) = view.nodes().get(node_id) {
+                by_network.extend(networks(service).map(|name| (name.clone(), &**node)));
+            }
             continue;
         }
 
@@ -37,8 +40,10 @@ pub(super) fn keep_on_nodes(view: &View, stack: &mut StackSpec) -> Vec<String> {
             .filter(|node: &&Node| !node.pending && condition_of(node) != NodeCondition::Gone)
             .filter(|node| data::suits(&service.task, node))
             .collect();
-        let known = known_node(view, service, &nodes)
-            .or(of_stack.filter(|chosen| nodes.iter().any(|node| node.id == chosen.id)));
+        let of_neighbour = networks(service)
+            .filter_map(|name| by_network.get(name).copied())
+            .find(|chosen| nodes.iter().any(|node| node.id == chosen.id));
+        let known = known_node(view, service, &nodes).or(of_neighbour);
         let likely = nodes.iter().copied().min_by_key(|node| {
             let is_active = condition_of(node) == NodeCondition::Active;
             (
@@ -58,9 +63,15 @@ pub(super) fn keep_on_nodes(view: &View, stack: &mut StackSpec) -> Vec<String> {
             ));
         }
         service.task.placement.keep_on(&node.id);
-        of_stack = Some(node);
+        by_network.extend(networks(service).map(|name| (name.clone(), node)));
     }
     warnings
+}
+
+/// Returns the names of the networks of a node that a service is on.
+fn networks(service: &ServiceSpec) -> impl Iterator<Item = &String> {
+    let attachments = service.task.node_networks.iter();
+    attachments.map(|on| &on.attachment.network)
 }
 
 /// Names the first thing that ties a service to a node.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use api::refusal;
 use api::v1::StorageReport;
 use model::http::Site;
-use model::{Availability, Node, ServiceSpec, StackSpec};
+use model::{Availability, Node, ServiceSpec, StackSpec, SuspensionKind};
 use orchestrator::data;
 use prost::Message;
 use store::View;
@@ -69,7 +69,12 @@ async fn refresh_if_needed(
     let view = manager.replica().view();
     let sources = specs.iter().flat_map(|spec| data::new_sources(&view, spec));
     let new: BTreeSet<String> = sources.collect();
-    if !new.is_empty() {
+    // The claims on volumes that were removed with its containers end with the next report.
+    let was_removed = |spec: &ServiceSpec| {
+        let known = view.services().named(&spec.name);
+        known.is_some_and(|known| known.suspended() == Some(SuspensionKind::Removed))
+    };
+    if !new.is_empty() || specs.iter().any(was_removed) {
         let paths = new.into_iter().filter(|source| data::is_path(source));
         return refresh(manager, paths.collect()).await;
     }

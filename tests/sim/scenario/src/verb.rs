@@ -151,7 +151,7 @@ pub(crate) const VERBS: &[Entry] = {
         entry(Verb::ScaleToZero, "scale-to-0", Name, (3, 3), &["service scale"]),
         entry(Verb::ScaleToOne, "scale-to-1", Name, (10, 10), &["service scale"]),
         entry(Verb::ScaleWeb, "scale-web", Name, (1, 2), &["service scale"]),
-        entry(Verb::Stop, "stop", Name, (4, 4), &["compose stop"]),
+        entry(Verb::Stop, "stop", Name, (3, 3), &["compose stop"]),
         entry(Verb::Start, "start", Name, (10, 10), &["compose start"]),
         entry(Verb::ProjectUp, "project-up", NamePlaceAndEdits, (0, 6), &["compose up"]),
         entry(Verb::ProjectRun, "project-run", NamePlaceAndEdits, (0, 4), &["compose run"]),

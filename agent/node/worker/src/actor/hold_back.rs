@@ -17,7 +17,7 @@ impl Actor {
             Action::Prepare => self.missing_owner(task, entry),
             Action::Start => self.obstacle_to_start(entry),
             Action::Stop => self.running_sharer(task, entry),
-            Action::RunHooks | Action::Remove => None,
+            Action::RunHooks | Action::Pause | Action::Unpause | Action::Remove => None,
         };
         let Some((entry, message)) = self.entries.get_mut(task).zip(message) else {
             return false;

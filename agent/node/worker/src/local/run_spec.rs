@@ -205,7 +205,7 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
     labels
 }
 
-/// Calls each network of the cluster by its name, and gives the task the names of its service there.
+/// Calls each network of the cluster by its name, and gives the task its service's names there.
 fn name_networks(assigned: &AssignedTask, networks: &mut [NetworkAttach]) -> Result<(), Failure> {
     let attachments = &assigned.revision.task.networks;
     for attach in networks {

@@ -101,6 +101,7 @@ fn a_container_is_named_and_labelled() {
         "mini.service.id=s1",
         "mini.service.name=web",
         "mini.task.id=t1",
+        "mini.task.name=web.1.t1",
         "tier=front",
     ];
     let labels = spec.container.labels.iter();

@@ -1,7 +1,7 @@
 use model::{Cause, Health, TaskState, TaskStatus};
 use proptest::prelude::*;
 
-use super::{Action, Desired, Observed, Step, step};
+use super::{Action, Desired, Observed, Step, next, step};
 use Health::{Healthy, Unhealthy, Unprobed};
 use TaskState::*;
 

@@ -22,7 +22,6 @@ const REASONS: &[&str] = &[
     "can't",
     "only a cluster",
     "in a cluster",
-    "only an IPv4 address can be set",
     // The schema allows these forms, but they mean nothing.
     "must have a `command`",
     "must have a value, but is empty",
@@ -37,8 +36,8 @@ const WITHOUT_EFFECT: &[&str] = &[
     // The default is the only value for a GPU.
     "[].capabilities",
     "[].driver",
-    // On a network, every port can be reached.
-    ".expose",
+    // Only the default is followed, as in Docker Compose.
+    ".per_replica",
     // Every container can join a network of one host, and both modes publish a port there.
     ".attachable",
     "ports[].mode",

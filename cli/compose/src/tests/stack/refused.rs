@@ -19,37 +19,11 @@ fn keys_that_would_change_what_a_service_has() {
     let of_web = |lines: &str, key: &str, part: &str| {
         refused(lines, "", &format!("services.web.{key}"), part);
     };
-    of_web(
-        "volumes_from: [db]",
-        "volumes_from",
-        "under `volumes` here too",
-    );
-    of_web("external_links: [db]", "external_links", "`external: true`");
-    of_web(
-        "pre_stop: [{command: flush}]",
-        "pre_stop",
-        "hooks are not supported",
-    );
-    of_web(
-        "post_start: [{command: flush}]",
-        "post_start",
-        "hooks are not supported",
-    );
     of_web("provider: {type: cloud}", "provider", "name an `image`");
-    of_web(
-        "runtime: runsc",
-        "runtime",
-        "sandbox `runsc` is not supported",
-    );
     of_web(
         "volumes: [{type: bind, source: /a, target: /b, read_only: true, bind: {recursive: writable}}]",
         "volumes[0].bind.recursive",
         "read-only too",
-    );
-    of_web(
-        "ports: ['10.0.0.7:80:80']",
-        "ports[0].host_ip",
-        "use mode host to publish on 10.0.0.7",
     );
     of_web(
         "ports: [{target: 80, published: 80, host_ip: 127.0.0.1, mode: http}]",
@@ -109,18 +83,6 @@ fn objects_that_are_not_what_a_service_means() {
         "volumes: {data: {driver_opts: {type: nfs, o: addr=nas}}}",
         "volumes.data.driver_opts",
         "`device` is missing",
-    );
-    refused(
-        "networks: [lan]",
-        "networks: {lan: {driver: macvlan}}",
-        "networks.lan.driver",
-        "publish their `ports`",
-    );
-    refused(
-        "networks: {lan: {ipv6_address: 'fd00::2'}}",
-        "networks: {lan: }",
-        "services.web.networks.lan.ipv6_address",
-        "`ipv4_address`",
     );
     refused(
         "secrets: [key]",

@@ -4,7 +4,7 @@ use api::v1::RollbackStackRequest;
 use compose::Request;
 
 use super::deployed::Stack;
-use super::up::check_files;
+use super::up::check_prune;
 use crate::arguments::compose::deployments::{HistoryArgs, PlanArgs, RollbackArgs};
 use crate::arguments::compose::project::{Progress, Settings};
 use crate::commands::compose::source::{ProjectSource, outline};
@@ -36,7 +36,7 @@ pub(super) fn plan(
         ..source.request(&[])?
     };
     if options.prune {
-        check_files(stack, &outline(request.clone())?, false, true)?;
+        check_prune(stack, &outline(request.clone())?)?;
     }
     let selection = Selection {
         uses_folders: true,

@@ -57,7 +57,7 @@ pub(super) fn perform(
         Verb::Exec(args) => return exec::exec(args, stack, source, invocation),
         Verb::Run(args) => return exec::run(args, stack, source, invocation),
         Verb::Cp(args) => return cp::copy(&args, stack, invocation),
-        Verb::Restart(args) => return restart::restart(args, stack),
+        Verb::Restart(args) => return restart::restart(args, stack, source),
         Verb::Scale(args) => return restart::scale(args, stack),
         Verb::Stats(args) => return stats::stats(args, stack),
         Verb::Top(args) => return top::top(args, stack),

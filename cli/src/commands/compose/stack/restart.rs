@@ -7,18 +7,19 @@ use super::deployed::Stack;
 use super::operation::services_of;
 use super::start::{Until, start_all, start_dependencies};
 use crate::arguments::compose::lifecycle::{RestartArgs, ScaleArgs};
+use crate::commands::compose::source::ProjectSource;
 use crate::commands::service::requests::{ChangedService, WaitArgs};
 use crate::commands::service::scale::scale_all;
 use crate::failure::Outcome;
 
 /// Replaces the tasks of services as an update does. A job runs again only if it is named.
-pub(super) fn restart(args: RestartArgs, stack: &Stack) -> Outcome {
+pub(super) fn restart(args: RestartArgs, stack: &Stack, source: &ProjectSource) -> Outcome {
     let RestartArgs {
         no_deps,
         timeout,
         services: names,
     } = args;
-    let mut services = stack.services(&names)?;
+    let mut services = stack.selected(&source.selection(&names)?)?;
     services.retain(|service| {
         service.suspended() != Some(SuspensionKind::Removed)
             && (!service.spec.is_job() || !names.is_empty())

@@ -293,7 +293,7 @@ pub(crate) fn up_from_commit(files: &StackFiles, invocation: &Invocation) -> Out
 }
 
 /// Refuses `--remove-orphans` where it would do something else than for a project.
-fn check_prune(stack: &Stack, files: &Project) -> Result<(), Failure> {
+pub(super) fn check_prune(stack: &Stack, files: &Project) -> Result<(), Failure> {
     let mut deployed = stack
         .deployed()
         .map(|known| stack.short_name(&known.spec.name));

@@ -251,6 +251,10 @@ impl Dirty {
             // Networks may have parts for it, or get them back.
             self.allocation |= !view.networks().is_empty();
             self.note_tasks_on(view, &node.id);
+            // Nothing waits any longer for the tasks of a node that is lost.
+            let stopped = view.services().iter().filter(|one| one.is_stopped());
+            self.services
+                .extend(stopped.map(|service| service.id.clone()));
             // A host that has joined again has the data of its old entry.
             let claims = view.claims().iter();
             let of_host = claims.filter(|claim| claim.node_name == node.description.hostname);

@@ -258,11 +258,12 @@ impl Chaos {
         }
     }
 
-    /// Returns the services that are stopped or paused.
+    /// Returns the services of the stack that are stopped or paused, unless it is being removed.
     fn suspended(&self) -> BTreeMap<String, SuspensionKind> {
-        let services = self.world.view().services().iter();
-        services
-            .filter(|service| !service.removing)
+        let view = self.world.view();
+        let stacks = view.stacks().iter().filter(|stack| !stack.removing);
+        stacks
+            .flat_map(|stack| view.services_of(&stack.id))
             .filter_map(|service| Some((service.spec.name.clone(), service.suspended()?)))
             .collect()
     }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use model::{Availability, RestartCondition, ServiceSpec, ShareKind, TaskState};
+use model::{Availability, FailureAction, RestartCondition, ServiceSpec, ShareKind, TaskState};
+use orchestrator::stack::Operation;
 use proptest::prelude::*;
 use world::specs::{mounting, replicated, reserving, sharing, stack, where_};
 use world::{Behaviour, World};
@@ -81,19 +82,34 @@ enum Event {
     Crash(usize),
     Partition(usize),
     KillLeader,
+    Operate(&'static [&'static str], Operation),
 }
 
 fn events() -> impl Strategy<Value = Vec<(Event, u64)>> {
     let node = || 0..NODES.len();
+    let names = proptest::sample::select(vec![
+        &["s_vpn"][..],
+        &["s_app"],
+        &["s_files"],
+        &["s_agent", "s_app", "s_files", "s_vpn"],
+    ]);
+    let operation = proptest::sample::select(vec![
+        Operation::Stop { timeout_ms: None },
+        Operation::Kill,
+        Operation::Pause,
+        Operation::Start,
+        Operation::RemoveContainers,
+    ]);
     let event = prop_oneof![
-        Just(Event::UpdateOwner),
-        Just(Event::UpdateSharer),
-        Just(Event::UpdateBoth),
-        Just(Event::BreakOwner),
-        Just(Event::KillLeader),
-        node().prop_map(Event::Drain),
-        node().prop_map(Event::Crash),
-        node().prop_map(Event::Partition),
+        2 => (names, operation).prop_map(|(names, operation)| Event::Operate(names, operation)),
+        1 => Just(Event::UpdateOwner),
+        1 => Just(Event::UpdateSharer),
+        1 => Just(Event::UpdateBoth),
+        1 => Just(Event::BreakOwner),
+        1 => Just(Event::KillLeader),
+        1 => node().prop_map(Event::Drain),
+        1 => node().prop_map(Event::Crash),
+        1 => node().prop_map(Event::Partition),
     ];
     let pause_ms = prop_oneof![0..300_u64, 0..60_000_u64];
     proptest::collection::vec((event, pause_ms), 1..7)
@@ -133,6 +149,7 @@ proptest! {
                 Event::Crash(node) => world.crash_node(NODES[node]),
                 Event::Partition(node) => world.partition(NODES[node]),
                 Event::KillLeader => world.kill_leader(),
+                Event::Operate(names, operation) => drop(world.operate(names, operation)),
             }
             world.run_for(Duration::from_millis(pause_ms));
         }
@@ -168,7 +185,12 @@ fn a_pod_leaves_a_drained_or_dead_node_and_outlasts_a_failed_update() {
     let third = whole(&world);
     assert!(third != first && third != second);
 
-    deploy(&mut world, services("crashing", "app"));
+    let mut broken = services("crashing", "app");
+    for service in &mut broken {
+        let update = service.update.get_or_insert_default();
+        update.set_failure_action(FailureAction::Rollback);
+    }
+    deploy(&mut world, broken);
     assert_eq!(whole(&world), third);
 }
 

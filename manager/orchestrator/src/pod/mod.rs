@@ -3,12 +3,14 @@
 //! A service whose namespace or volumes are shared is an *owner*. Services that are connected in
 //! this way, also through others, form a *pod*, as in Kubernetes:
 //!
-//! - **Placed together.** One task, the *anchor*, gets a node that suits all services of the pod and
-//!   has all their data. Every other task runs there, and moves when the anchor does.
+//! - **Placed together.** One task, the *anchor*, gets a node that suits all services of the pod
+//!   and has all their data. Every other task runs there, and moves when the anchor does.
 //! - **Bound once.** When a task and its owners have the same node, their IDs are stored in
 //!   [`Task::owners`]. It starts after them.
 //! - **Replaced together.** A namespace ends with its container, so a task is stopped as soon as a
 //!   task that it is bound to is. Its slot then gets a new one, which is bound to the successor.
+
+pub(crate) mod members;
 
 use std::collections::BTreeMap;
 
@@ -18,6 +20,7 @@ use store::View;
 use crate::data::{self, slot_count, spec_of};
 use crate::scheduler;
 use crate::service::slots::{SlotTasks, Slots, has_ended, is_runnable};
+pub(crate) use members::{is_owner, others, sharers};
 
 /// The node on which a task has to run because of its pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,55 +33,6 @@ pub(crate) enum Home<'a> {
     With(&'a str, &'a str),
     /// The anchor has no node yet. It is a task of the service with this name.
     Awaits(&'a str),
-}
-
-/// Returns the other services in the pod of a service whose tasks run `spec`; none if it shares
-/// nothing. A one-off command follows its pod, but the pod doesn't follow the command.
-pub(crate) fn others<'a>(view: &'a View, service: &Service, spec: &TaskSpec) -> Vec<&'a Service> {
-    if service.stack_id.is_empty() {
-        return Vec::new();
-    }
-
-    let all = view.services_of(&service.stack_id).map(AsRef::as_ref);
-    let mut rest: Vec<&Service> = all
-        .filter(|other: &&Service| other.id != service.id)
-        .filter(|other| !other.removing && !other.spec.is_one_off())
-        .collect();
-    let mut found = Vec::new();
-    let mut open = vec![(service.spec.name.as_str(), spec)];
-
-    while let Some((name, spec)) = open.pop() {
-        let is_connected = |other: &mut &Service| {
-            spec.owners().any(|owner| owner == other.spec.name)
-                || other.spec.task.owners().any(|owner| owner == name)
-        };
-        for other in rest.extract_if(.., is_connected) {
-            open.push((&other.spec.name, &other.spec.task));
-            found.push(other);
-        }
-    }
-    found
-}
-
-/// Returns the services that share a namespace or the volumes of a service.
-pub(crate) fn sharers<'a>(
-    view: &'a View,
-    service: &'a Service,
-) -> impl Iterator<Item = &'a Service> {
-    let in_stack = (!service.stack_id.is_empty()).then(|| view.services_of(&service.stack_id));
-    let all = in_stack.into_iter().flatten().map(AsRef::as_ref);
-    all.filter(|other: &&Service| {
-        other
-            .spec
-            .task
-            .owners()
-            .any(|owner| owner == service.spec.name)
-    })
-}
-
-/// Whether another service shares a namespace or the volumes of a service.
-pub(crate) fn is_owner(view: &View, service: &Service) -> bool {
-    sharers(view, service).any(|other| !other.spec.is_one_off())
 }
 
 /// Says on which node a task has to run.
