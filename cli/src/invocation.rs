@@ -137,6 +137,9 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
     /// Returns the names of the networks of this host.
     fn network_names(&self, invocation: &Invocation) -> Result<Vec<String>, Failure>;
 
+    /// Returns the names of the volumes of this host.
+    fn volume_names(&self, invocation: &Invocation) -> Result<BTreeSet<String>, Failure>;
+
     /// Whether a container is known to have this name.
     fn has_container(&self, name: &str, invocation: &Invocation) -> bool;
 

@@ -153,6 +153,11 @@ impl ThisHost for Linux {
         Ok(networks.into_iter().map(|network| network.name).collect())
     }
 
+    fn volume_names(&self, invocation: &Invocation) -> Result<BTreeSet<String>, Failure> {
+        let volumes = invocation.engine_without_heal()?.volumes().list()?;
+        Ok(volumes.into_iter().map(|volume| volume.name).collect())
+    }
+
     fn has_container(&self, name: &str, invocation: &Invocation) -> bool {
         invocation
             .engine_without_heal()

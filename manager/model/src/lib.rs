@@ -75,7 +75,7 @@ pub use http::{HttpRules, Maintenance, ResponseCounts};
 pub use image::{ClusterImage, ImageBlob};
 pub use key::{BuildSpec, DeployKey};
 pub use meta::Meta;
-pub use naming::{ComposeNaming, ComposeOrigin, short_name};
+pub use naming::{ComposeNaming, ComposeOrigin, is_named_after, short_name};
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{
     AddressRange, Availability, Certificate, ManagerMember, Node, NodeDescription, NodeRole,

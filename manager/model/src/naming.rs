@@ -48,3 +48,9 @@ pub fn short_name<'a>(application: &str, service: &'a str) -> &'a str {
     rest.and_then(|rest| rest.strip_prefix('_'))
         .unwrap_or(service)
 }
+
+/// Whether a container has the name of an application, alone or before a separator.
+pub fn is_named_after(container: &str, application: &str) -> bool {
+    let rest = container.strip_prefix(application);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '_']))
+}

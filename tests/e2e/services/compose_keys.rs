@@ -159,6 +159,11 @@ services:
     <<: *idle
     command: [sh, -c, 'echo run >>/data/runs']
     volumes: ['data:/data']
+  tool:
+    <<: *idle
+    profiles: [tools]
+    command: [sh, -c, 'echo tool ${VERSION:-1}']
+    depends_on: [db]
 volumes: {data: }";
 
 #[test]
@@ -197,6 +202,10 @@ fn up_gives_containers_the_names_labels_and_restarts_of_compose() {
         is_back() { [ $(minictl ps -q --no-trunc --filter name=^database$) != $old ]; }
         eventually is_back
         is run minictl compose run --rm setup cat /data/runs
+        is 'tool 2' minictl compose run --rm tool
+        is 'tool 5' env VERSION=5 minictl compose run --rm tool
+        is 2 on web 'echo $VERSION'
+        minictl up -d
 
         minictl stack deploy -d shop
         eventually is '' containers

@@ -102,16 +102,30 @@ fn folders_are_mounted_themselves_until_they_become_volumes() {
         minictl volume restore --all shop_files.data good; [ "$(cat data/rows db.conf | xargs)" = 'row cache=2' ]
 
         # No other way to deploy hides the data, even after `down`.
-        key=$(minictl key create --stack shop ci --allow registry=$(sed 's|IMAGE=||; s|/.*||' .env))
+        registry=registry=$(sed 's|IMAGE=||; s|/.*||' .env)
+        key=$(minictl key create --stack shop limited --allow $registry)
         ci() { (cd ../ci; MINI_KEY=$key MINI_HOST=tcp://$manager minictl "$@" -p shop); }
         mkdir ../ci; cp -r compose.yaml .env html db.conf ../ci
         minictl down -v; refuses 'minictl volume move shop_files.db.conf' ci up -d
-        rm ../ci/db.conf; ci up -d; on db 'grep row /data/rows; grep 2 /etc/db.conf; echo ci >/data/by'; [ -e data/by ]
+        rm ../ci/db.conf
+        refuses "bind=$(realpath data)" ci up -d
+        key=$(minictl key create --stack shop ci --allow $registry --allow bind=$(realpath data) --allow bind=$(realpath db.conf))
+        ci up -d; on db 'grep row /data/rows; grep 2 /etc/db.conf; echo ci >/data/by'; [ -e data/by ]
         minictl stack up; prints row on db 'cat /data/rows'
 
         # A project sees the same folder, once the node has dropped the stack's network. A deleted one starts empty.
         minictl down; eventually minictl up -d --local; prints row on db 'cat /data/rows'; minictl down
         rm -r data; minictl up -d; on db 'test ! -e /data/rows; echo row >/data/rows'; [ -e data/rows ]
+
+        # The project moves while it runs, and again after its volumes were forgotten.
+        mv ../shop ../moved; cd ../moved
+        minictl up -d -p shop
+        minictl compose -p shop exec db touch /data/moved; [ -e data/moved ]
+        eventually prints $(realpath data) minictl volume inspect shop_files.data
+        minictl down -p shop
+        mv ../moved ../shop; cd ../shop
+        minictl volume rm shop_files.data
+        minictl up -d; on db 'touch /data/back'; [ -e data/back ]
 
         VERSION=2 minictl up -d; minictl volume move shop_files.data; minictl volume move shop_files.db.conf
         on db 'echo later >>/data/rows; echo cache=3 >>/etc/db.conf'; [ "$(cat data/rows db.conf | xargs)" = 'row cache=2' ]

@@ -1,14 +1,42 @@
 //! Runs the hooks `post_start` and `pre_stop` in the container of a task.
 
+use std::time::Duration;
+
 use api::v1::ExecSpec;
 use model::Hook;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use crate::executor::Executor;
 use crate::failure::Failure;
+use crate::step::Observed;
 
 /// How many bytes from the end of a failed hook's output are reported.
 const MAX_OUTPUT: usize = 300;
+
+/// How long the exit of a container may take to be seen.
+const EXIT_DELAY: Duration = Duration::from_millis(500);
+
+/// Runs the `post_start` hooks of a container that was last seen as `observed`. If the container
+/// exits meanwhile, the failure is about that, and not about the hook.
+pub(crate) async fn after_start(
+    executor: &dyn Executor,
+    container: &str,
+    observed: &Observed,
+    hooks: &[Hook],
+) -> Result<(), Failure> {
+    let Err(failure) = run(executor, container, "post_start", hooks).await else {
+        return Ok(());
+    };
+
+    let next = timeout(EXIT_DELAY, executor.next(container, observed)).await;
+    match next.ok().and_then(Result::ok).map(|found| found.observed) {
+        Some(Observed::Exited { exit_code, .. }) => Err(Failure::Invalid(format!(
+            "it exited with {exit_code} before its post_start hook had ended; see its log"
+        ))),
+        _ => Err(failure),
+    }
+}
 
 /// Runs hooks in order, up to the first that fails. `kind` is their key in a compose file. Dropping
 /// the future stops the hook that runs.

@@ -155,7 +155,7 @@ fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
     } = Entry::read(view)?;
 
     // Only one node has such an address.
-    let is_of_one_node = host_ip.is_some_and(|it| !it.is_loopback() && !it.is_unspecified());
+    let is_of_one_node = host_ip.is_some_and(|ip| !ip.is_loopback() && !ip.is_unspecified());
     let mode = match mode.unwrap_or(PublishMode::Ingress) {
         PublishMode::Ingress if is_of_one_node => PublishMode::Host,
         mode => mode,
@@ -184,5 +184,20 @@ fn long(view: &View<'_>) -> Result<Vec<PortSpec>> {
             .map(|(target, published)| spec(target, published))
             .collect()),
         Some(_) => Err(view.fault("`published` and `target` must be ranges of the same length")),
+    }
+}
+
+/// Exposes the ports that all nodes publish, because Traefik looks for them in the container.
+pub(super) fn expose_targets(ports: &[PortSpec], exposed: &mut Vec<String>) {
+    for port in ports {
+        let protocol = match port.protocol() {
+            PortProtocol::Tcp => "tcp",
+            PortProtocol::Udp => "udp",
+            PortProtocol::Sctp => "sctp",
+        };
+        let target = format!("{}/{protocol}", port.target);
+        if port.mode() == PublishMode::Ingress && !exposed.contains(&target) {
+            exposed.push(target);
+        }
     }
 }

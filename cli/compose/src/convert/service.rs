@@ -78,6 +78,9 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     fields.maybe("x-snapshot", |view| {
         super::protection::snapshot(view, &mut container)
     })?;
+    if !view.on_host() && view.notes.dialect == Dialect::Compose {
+        ports::expose_targets(&endpoint.ports, &mut container.options.expose);
+    }
     let volumes = tables.volumes.policies(&container.mounts);
     let gate = extensions::gate(&fields, &deploy, &mode)?;
     let autoscale = extensions::autoscale(&fields, &deploy, &mode)?;

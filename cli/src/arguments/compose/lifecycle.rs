@@ -90,7 +90,7 @@ pub(crate) struct UpArgs {
 }
 
 /// The options of `up` and `create`.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(crate) struct CreateOptions {
     #[command(flatten)]
     pub(crate) images: ImageArgs,

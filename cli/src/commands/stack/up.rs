@@ -138,15 +138,7 @@ pub(crate) fn follow(
     if args.detach {
         return Ok(0);
     }
-    let target = Target::Stack {
-        name: stack.to_owned(),
-        deployment: OwnDeployment {
-            stack_id: reply.stack_id.clone(),
-            number: reply.deployment,
-            is_repeated: nothing,
-        },
-        changed: changed(reply),
-    };
+    let target = target(stack, reply);
     let options = WaitOptions {
         limit: args.wait_timeout,
         quiet: args.quiet,
@@ -166,6 +158,36 @@ pub(crate) fn follow(
         requests::report(client, stack, &before)?;
     }
     Ok(code)
+}
+
+/// Deploys a stack and waits for the result. Only a failure is printed.
+#[cfg(target_os = "linux")]
+pub(crate) fn deploy_quietly(client: &Client, spec: StackSpec) -> Outcome {
+    let name = spec.name.clone();
+    let reply = deploy(client, spec, false)?;
+    let options = WaitOptions {
+        limit: None,
+        quiet: true,
+    };
+
+    let ended = wait_for(client, &target(&name, &reply), options)?;
+    Ok(report_stack(
+        &format!("stack {name}"),
+        "the deployment",
+        &ended,
+    ))
+}
+
+fn target(stack: &str, reply: &DeployStackReply) -> Target {
+    Target::Stack {
+        name: stack.to_owned(),
+        deployment: OwnDeployment {
+            stack_id: reply.stack_id.clone(),
+            number: reply.deployment,
+            is_repeated: reply.changes.is_empty(),
+        },
+        changed: changed(reply),
+    }
 }
 
 /// Says how the data can go back, if it has changed since the version that a deployment with this

@@ -6,9 +6,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use std::collections::BTreeSet;
+
 use model::http::Site;
 use model::image::CLUSTER_PREFIX;
-use model::{NodeStorage, ProjectSite, STACK_LABEL, ServiceSpec};
+use model::{MountKind, NodeStorage, ProjectSite, STACK_LABEL, ServiceSpec, is_named_after};
 use store::View;
 
 pub(super) type Labels = BTreeMap<String, String>;
@@ -58,10 +60,7 @@ impl<'a> Owner<'a> {
     /// this name, and a placeholder can stand for any text, so all candidates must be the stack's.
     /// A volume with options can be any path of its node.
     pub(super) fn has_volume(&self, source: &str) -> bool {
-        let may_be = |name: &str| match source.split_once("{{") {
-            Some((start, _)) => name.starts_with(start),
-            None => name == source,
-        };
+        let may_be = |name: &str| may_be(source, name);
         let mut existing = self
             .view
             .volumes()
@@ -80,6 +79,39 @@ impl<'a> Owner<'a> {
             && !reported.any(|name| may_be(name) && is_unknown(name))
             && existing.all(|volume| self.is_in(&volume.labels) && !volume.has_options)
             && !mounts.any(|mount| may_be(&mount.source) && !mount.external)
+    }
+
+    /// Returns the paths of the hosts that the volume `source` is, because somebody has typed `up`
+    /// on a single server. A service has one before its node reports the volume.
+    pub(super) fn folders_of(&self, source: &str) -> BTreeSet<&'a str> {
+        let volumes = self.view.volumes().iter();
+        let reported = volumes
+            .filter(|volume| may_be(source, &volume.name))
+            .filter_map(|volume| volume.folder());
+
+        let services = self.view.services().iter();
+        let planned = services
+            .flat_map(|service| &service.spec.task.container.mounts)
+            .filter(|mount| mount.kind() == MountKind::Volume && may_be(source, &mount.source))
+            .filter(|mount| self.view.volumes_named(&mount.source).next().is_none())
+            .filter_map(|mount| Some(mount.files.as_ref()?.folder.as_ref()?.path.as_str()));
+        reported.chain(planned).collect()
+    }
+
+    /// Checks whether the stack owns the name of a container, which begins with that of the stack
+    /// as in Docker Compose. If that fits several applications, the longest name wins.
+    pub(super) fn has_container_name(&self, name: &str) -> bool {
+        let stacks = self.view.stacks().iter().map(|stack| &stack.name);
+        let mut others = stacks
+            .chain(self.view.deploy_keys().iter().map(|key| &key.stack))
+            .chain(self.hosts().flat_map(|host| &host.projects));
+
+        is_named_after(name, self.name)
+            && !others.any(|other| other.len() > self.name.len() && is_named_after(name, other))
+            && !self
+                .others()
+                .filter_map(|spec| spec.task.naming.as_ref()?.container_name.as_deref())
+                .any(|theirs| theirs == name)
     }
 
     /// Checks whether the stack owns a volume that stands for a directory, which needs an allowance
@@ -193,6 +225,14 @@ impl<'a> Owner<'a> {
         labels
             .get(STACK_LABEL)
             .is_some_and(|stack| stack == self.name)
+    }
+}
+
+/// Whether the source of a mount can mean this volume. A placeholder can stand for any text.
+fn may_be(source: &str, volume: &str) -> bool {
+    match source.split_once("{{") {
+        Some((start, _)) => volume.starts_with(start),
+        None => volume == source,
     }
 }
 

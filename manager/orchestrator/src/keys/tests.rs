@@ -76,6 +76,7 @@ let ports = &mut service.endpoint.ports;
         "of-container" => service.task.shares[0].of_container = true,
         "hook" => service.task.pre_stop.push(with(|hook: &mut Hook| hook.privileged = value == "privileged")),
         "before" => service.task.pre_start = Some(PreStart { service: value, has_own_image: true }),
+        "compose-names" => service.task.naming = Some(ComposeNaming::default()),
         "container-name" => service.task.naming = Some(ComposeNaming { container_name: Some(value), ..Default::default() }),
         "new-secret" => stack.secrets.push(with(|secret: &mut SecretSpec| secret.name = value)),
         "new-config" => stack.configs.push(with(|config: &mut ConfigSpec| config.name = value)),
@@ -211,6 +212,9 @@ name=shop_eu_db -> volume=shop_eu_db.1.data-49f653fe
     lan=shop_lan mac=02:00:00:00:00:01 -> network=shop_lan option=mac_address option=macvlan
     uts=host runtime=other device-rule=a -> option=device_cgroup_rules option=runtime option=uts
     hook=privileged container-name=shopping -> name=shopping option=privileged
+    container-name=shop-test-web-1 -> name=shop-test-web-1
+    name=shop_test-web compose-names -> name=shop-test-web-1
+    name=shop_tester compose-names ->
     logging=none ->
     logging=syslog -> option=logging
     dns=127.0.0.1 oom=-1 -> option=dns option=oom_score_adj";

@@ -68,7 +68,16 @@ impl<'a> DataPlacement<'a> {
         let spec = data::spec_of(view, service, task);
         let home = pod::home(view, service, task);
         if let Home::Awaits(anchor) = home {
-            return wait(format!("it runs with {anchor}, which has no node yet"));
+            let is_stopped = view
+                .services()
+                .named(anchor)
+                .is_some_and(|owner| owner.is_stopped());
+            let state = if is_stopped {
+                "is stopped"
+            } else {
+                "has no node yet"
+            };
+            return wait(format!("it runs with {anchor}, which {state}"));
         }
         let nearby = nearby_task(view, service, task);
         if nearby.is_some_and(|other| other.status.state() == TaskState::New) {

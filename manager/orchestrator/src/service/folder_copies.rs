@@ -40,6 +40,8 @@ fn without_copies(task: &TaskSpec) -> TaskSpec {
     for mount in &mut task.container.mounts {
         if mount.kind() == MountKind::Files
             && let Some(files) = mount.files.as_mut().filter(|files| files.folder.is_some())
+            // An editor replaces a file, and the container keeps the old one.
+            && files.file_name().is_none()
         {
             files.content = None;
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::volume::{Inheritance, LocalCopies};
 use model::{STACK_LABEL, StepReport, Volume, VolumeOperation};
+use spec::volume::FOLDER_LABEL;
 use store::{Change, View};
 
 use super::descent::is_eligible;
@@ -31,6 +32,11 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
         let new_stack = described
             .filter(|_| known.node_id == node_id && !known.labels.contains_key(STACK_LABEL))
             .and_then(|volume| volume.labels.get(STACK_LABEL));
+        // The project of a folder has moved.
+        let new_folder = described
+            .filter(|_| known.node_id == node_id && known.folder().is_some())
+            .and_then(Volume::first_folder)
+            .filter(|path| known.first_folder() != Some(path));
         // The volume itself is here, so this cluster has taken the place of the earlier one.
         let is_confirmed = known.inheritance() == Inheritance::Unconfirmed
             && now.as_ref().is_some_and(|holding| holding.live)
@@ -40,7 +46,7 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
         };
         let is_ruled_out = known.possible_nodes.iter().any(|id| id == node_id)
             && !now.as_ref().is_some_and(has_arrived);
-        let has_news = is_confirmed || is_ruled_out || new_stack.is_some();
+        let has_news = is_confirmed || is_ruled_out || new_stack.is_some() || new_folder.is_some();
         if known.on(node_id) != now.as_ref() || has_news {
             let mut volume = Volume::clone(known);
             if is_ruled_out {
@@ -48,6 +54,11 @@ pub fn report(view: &View, node_id: &str, volumes: &[Volume], steps: &[StepRepor
             }
             if let Some(stack) = new_stack {
                 volume.labels.insert(STACK_LABEL.to_owned(), stack.clone());
+            }
+            if let Some(path) = new_folder {
+                volume
+                    .labels
+                    .insert(FOLDER_LABEL.to_owned(), path.to_owned());
             }
             if is_confirmed {
                 volume.set_inheritance(Inheritance::None);

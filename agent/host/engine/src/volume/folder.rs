@@ -8,11 +8,12 @@
 //! volumes/NAME/file -> FILE       for a file; `_data` gets a copy of it before the volume is read
 //! ```
 
-use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use spec::volume::{FOLDER_LABEL, VolumeSpec};
+use sys::files::Durable;
 
 use super::draft::copy_file;
 use super::{Volume, Volumes};
@@ -49,13 +50,18 @@ impl Folder {
 }
 
 impl Volumes<'_> {
-    /// Creates a volume whose files are the directory or the file at `path`, unless it exists.
+    /// Creates a volume whose files are the directory or the file at `path`, unless it exists. If
+    /// its folder is gone and this is another one, the project has moved, and the volume follows.
     ///
     /// # Errors
     /// Nothing is at that path, or the volumes of this host are in it.
     pub fn ensure_in_folder(&self, name: &str, spec: &VolumeSpec, path: &Path) -> Result<()> {
         let volumes = self.base.layout.volumes();
-        if super::get(&volumes, name)?.is_some() {
+        let existing = super::get(&volumes, name)?;
+        if existing
+            .as_ref()
+            .is_some_and(|volume| !volume.has_moved_to(path))
+        {
             return Ok(());
         }
 
@@ -65,6 +71,17 @@ impl Volumes<'_> {
                 "the volumes of this host are in {}; mount it by its absolute path",
                 path.display()
             )));
+        }
+
+        if let Some(mut volume) = existing {
+            // The link comes last, so that all of this is repeated after a crash.
+            let data = super::data(&volumes, name);
+            volume
+                .labels
+                .insert(FOLDER_LABEL.to_owned(), path.display().to_string());
+            json::write(&data.with_file_name("volume.json"), &volume, Durable::Yes)?;
+            relink(&data, path).map_err(Error::io("link", path))?;
+            return json::sync_parent(&data);
         }
 
         let mut spec = spec.clone();
@@ -86,6 +103,16 @@ impl Volumes<'_> {
 }
 
 impl Volume {
+    /// Whether its folder no longer exists, and `path` has one of the same kind.
+    fn has_moved_to(&self, path: &Path) -> bool {
+        let is_gone = |old: &Path| matches!(fs::exists(old), Ok(false));
+        match &self.folder {
+            Some(Folder::Directory(old)) => is_gone(old) && path.is_dir(),
+            Some(Folder::File(old)) => is_gone(old) && path.is_file(),
+            None => false,
+        }
+    }
+
     /// Returns the directory that has its current files. It first copies a project's file there.
     pub(crate) fn current_files(&self) -> Result<&Path> {
         if let Some((file, copy)) = self.file_and_copy() {
@@ -113,6 +140,19 @@ impl Volume {
 /// Returns the project's file that is mounted in place of `subpath` below a volume's `data`.
 pub(crate) fn file_at(data: &Path, subpath: &Path) -> Option<PathBuf> {
     linked_file(data).filter(|_| file_name(data).as_deref() == Some(subpath))
+}
+
+/// Replaces the link of the volume whose directory `_data` is at `data`, in one step.
+fn relink(data: &Path, target: &Path) -> io::Result<()> {
+    let link = if target.is_dir() {
+        data.to_owned()
+    } else {
+        data.with_file_name(FILE_LINK)
+    };
+    // Several tasks may do this at once.
+    let new = data.with_file_name(format!("link-{}", nix::unistd::gettid()));
+    symlink(target, &new)?;
+    fs::rename(&new, link)
 }
 
 fn linked_file(data: &Path) -> Option<PathBuf> {

@@ -486,6 +486,7 @@ impl Actor {
                     return;
                 };
                 let list = spec.post_start.clone();
+                let observed = entry.observed.clone();
                 let (needs_hooks, cancelled) = oneshot::channel();
                 entry.needs_hooks = Some(needs_hooks);
                 "running its post_start hook".clone_into(&mut entry.status.message);
@@ -493,7 +494,7 @@ impl Actor {
 
                 self.jobs.spawn(async move {
                     let result = tokio::select! {
-                        result = hooks::run(&*executor, &container, "post_start", &list) => result,
+                        result = hooks::after_start(&*executor, &container, &observed, &list) => result,
                         _ = cancelled => Err(Failure::Interrupted("a hook")),
                     };
                     Event::HooksEnded(id, result)

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use engine::{Container, Engine, ErrorKind, RunSpec, Status};
+use model::{STACK_LABEL, is_named_after};
 
 use super::run_spec::{COMPOSE_NAME_LABEL, TASK_NAME_LABEL};
 use crate::failure::{Failure, absent};
@@ -157,7 +158,12 @@ impl Claims {
         let best = claimants.iter().max_by_key(|container| {
             let standing = self.standing(container, starting);
             let keeps_it = standing == Standing::Running && container.name() == name;
-            (standing, keeps_it, container.record.created)
+            (
+                rank(container, name),
+                standing,
+                keeps_it,
+                container.record.created,
+            )
         });
         let Some(best) = best.filter(|best| best.name() != name) else {
             return Ok(());
@@ -181,5 +187,15 @@ impl Claims {
             Status::Exited | Status::Restarting => Standing::Exited,
             Status::Created => Standing::Unstarted,
         }
+    }
+}
+
+/// Ranks the stacks that want one name: `shop-eu-web-1` belongs to `shop-eu` before `shop`, which
+/// may have been deployed earlier. A name that is not made from that of its stack ranks highest,
+/// because a deploy key needs an allowance for it.
+fn rank(container: &Container, name: &str) -> usize {
+    match container.own_label(STACK_LABEL) {
+        Some(stack) if is_named_after(name, stack) => stack.len(),
+        _ => usize::MAX,
     }
 }

@@ -9,6 +9,7 @@ use spec::suggest::did_you_mean;
 
 use crate::commands::task::view::tasks;
 use crate::failure::Failure;
+use crate::invocation::Invocation;
 
 /// A stack, which may not be deployed yet.
 pub(crate) struct Stack {
@@ -28,6 +29,13 @@ pub(super) struct Replica {
 impl Stack {
     pub(crate) fn new(client: Client, name: String, view: Option<StackView>) -> Self {
         Stack { client, name, view }
+    }
+
+    /// Returns the stack as it is now.
+    pub(super) fn reloaded(&self, invocation: &Invocation) -> Result<Stack, Failure> {
+        let client = invocation.client()?;
+        let view = client.find_stack(&self.name)?;
+        Ok(Stack::new(client, self.name.clone(), view))
     }
 
     /// Whether the cluster has it.

@@ -4,13 +4,14 @@ use std::path::Path;
 
 use api::v1::{ExecSpec, RunOptions};
 use compose::Request;
-use model::CommandLine;
+use model::{CommandLine, Service, SuspensionKind};
 use spec::mount::{MountSource, MountSpec};
 use spec::port::{PortSpec, PublishMode, PublishedPorts};
 use spec::security::CapabilityName;
 
 use super::deployed::Stack;
 use super::start::start_dependencies;
+use super::up::create_for_run;
 use crate::arguments::compose::containers::{ExecArgs, ProcessArgs, RunArgs};
 use crate::arguments::compose::project::ImageArgs;
 use crate::commands::compose::source::ProjectSource;
@@ -37,6 +38,13 @@ pub(super) fn exec(
     source.fill_in(&mut process.env)?;
     let command = service_and_command.split_off(1);
     let first = stack.running(&service_and_command[0], index)?.remove(0);
+    if first.task.paused {
+        let name = &service_and_command[0];
+        return Err(Failure::new(format!(
+            "service {name} is paused; use `minictl compose unpause {name}`"
+        )));
+    }
+
     let spec = ExecSpec {
         privileged,
         detach: process.detach,
@@ -81,13 +89,6 @@ pub(super) fn run(
         env_from_file: _,
         detach_keys,
     } = args;
-    let service = stack.service(&service_and_command[0]).map_err(|failure| {
-        if stack.view.is_none() && invocation.is_local() {
-            failure.with_advice("for a project of this host, add --local")
-        } else {
-            failure
-        }
-    })?;
     stack.refuse(&[
         (pull == "never", "--pull never", "set `pull_policy`"),
         (service_ports, "--service-ports", "use --publish"),
@@ -107,6 +108,25 @@ pub(super) fn run(
     let entrypoint = entrypoint.as_deref().map(spec::shell_words::split);
     let entrypoint = entrypoint.transpose().map_err(String::from)?;
     let short_name = &service_and_command[0];
+
+    let with_service;
+    let stack = if needs_deployment(short_name, stack, source)? {
+        match create_for_run(short_name, no_deps, stack, source, invocation)? {
+            0 => with_service = stack.reloaded(invocation)?,
+            code => return Ok(code),
+        }
+        &with_service
+    } else {
+        stack
+    };
+    let service = stack.service(short_name).map_err(|failure| {
+        if stack.view.is_none() && invocation.is_local() {
+            failure.with_advice("for a project of this host, add --local")
+        } else {
+            failure
+        }
+    })?;
+
     let options = RunOptions {
         entrypoint: entrypoint.map(|words| CommandLine { words }),
         detach: process.detach,
@@ -132,6 +152,18 @@ pub(super) fn run(
     let command = service_and_command.split_off(1);
     let spec = describe(process, service.id.clone(), command);
     run_session(&stack.client, spec, Some(options), &invocation.caller)
+}
+
+/// Whether the files have a service that has never run in its stack, such as a tool in a profile.
+/// No `up` keeps that one up to date.
+fn needs_deployment(name: &String, stack: &Stack, source: &ProjectSource) -> Result<bool, Failure> {
+    let has_run = |service: &Service| service.suspended() != Some(SuspensionKind::Created);
+    if !stack.is_deployed() || stack.service(name).is_ok_and(has_run) {
+        return Ok(false);
+    }
+
+    let files = source.selection(std::slice::from_ref(name))?.files;
+    Ok(files.is_some_and(|files| files.services.iter().any(|one| one.name == *name)))
 }
 
 /// Reads the values of `--volume`. A name can be the key of a volume in the files.

@@ -17,7 +17,7 @@ use crate::commands::compose::up::time_limit;
 use crate::commands::service::scale;
 use crate::commands::stack::build_or_pull::Builds;
 use crate::commands::stack::source::{DeployOptions, Selection};
-use crate::commands::stack::up::{WaitArgs, deploy_and_wait, show_plan};
+use crate::commands::stack::up::{WaitArgs, deploy_and_wait, deploy_quietly, show_plan};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
@@ -144,6 +144,33 @@ pub(super) fn create(
     let mut spec = request.spec(stack, source, invocation)?;
     spec.set_start(StartMode::Nothing);
     deploy(spec, None, stack, source, invocation)
+}
+
+/// Deploys a service for `compose run` without starting it, and the missing ones that it depends
+/// on. Other services stay as they are.
+pub(super) fn create_for_run(
+    name: &String,
+    no_deps: bool,
+    stack: &Stack,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
+    let is_new = stack.service(name).is_err();
+    let request = UpRequest {
+        create: CreateOptions {
+            no_recreate: is_new,
+            ..CreateOptions::default()
+        },
+        services: std::slice::from_ref(name),
+        no_deps: no_deps || !is_new,
+        always_recreate_deps: false,
+        with_registry_auth: false,
+    };
+
+    let mut spec = request.spec(stack, source, invocation)?;
+    spec.prune = false;
+    spec.set_start(StartMode::Nothing);
+    deploy_quietly(&stack.client, spec)
 }
 
 /// The options of `up` and `create` that decide what is deployed.

@@ -14,6 +14,7 @@ use model::{Folder, MountKind, MountSpec};
 use super::trees::Tree;
 use crate::cluster_volumes;
 use crate::failure::Failure;
+use crate::invocation::Invocation;
 
 /// A read-only folder with more than this is not copied for other nodes.
 const MAX_COPY: Size = Size {
@@ -32,13 +33,25 @@ pub(super) struct Folders {
 
 impl Folders {
     /// Asks the daemon of this host.
-    pub(super) fn find(client: &Client, is_up: bool) -> Result<Folders, Failure> {
+    pub(super) fn find(
+        client: &Client,
+        is_up: bool,
+        invocation: &Invocation,
+    ) -> Result<Folders, Failure> {
         let host = client.host_once()?;
+        let mut volumes = cluster_volumes::list(client)?;
+        // The managers hear of a `volume rm` on this host a few seconds later.
+        if let Some(this_host) = invocation.this_host.filter(|_| host.nodes == 1) {
+            let existing = this_host.volume_names(invocation)?;
+            volumes
+                .retain(|volume| volume.node_id != host.node_id || existing.contains(&volume.name));
+        }
+
         Ok(Folders {
             is_up,
             is_single_server: host.nodes == 1,
             node_id: host.node_id,
-            volumes: cluster_volumes::list(client)?,
+            volumes,
         })
     }
 
@@ -63,7 +76,9 @@ impl Folders {
             _ if !tree.is_data => self.is_up && (self.is_single_server || was_folder),
             Some(volume) => {
                 let is_elsewhere = volume.is_folder && volume.node_id != self.node_id;
-                volume.first_folder.as_ref() == Some(&own.path) && !is_elsewhere
+                let has_moved = |old: &String| self.is_up && matches!(fs::exists(old), Ok(false));
+                let first = volume.first_folder.as_ref();
+                first.is_some_and(|first| *first == own.path || has_moved(first)) && !is_elsewhere
             }
             // Its node may not have reported the volume yet.
             None if known.is_some() => was_folder,

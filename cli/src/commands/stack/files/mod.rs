@@ -138,7 +138,7 @@ impl Sender<'_> {
         if !self.invocation.is_local() || caller.link().is_some() || caller.is_unattended() {
             return Ok(None);
         }
-        Folders::find(self.client, self.uses_folders).map(Some)
+        Folders::find(self.client, self.uses_folders, self.invocation).map(Some)
     }
 
     /// Returns the folder that tasks mount for a tree; `None` if they get a copy.

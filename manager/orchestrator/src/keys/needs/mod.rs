@@ -207,6 +207,9 @@ impl RequiredAllowances<'_> {
             self.add("volume", volume);
         }
         self.task(task);
+        if let Some(naming) = &task.naming {
+            self.container_name(name, naming);
+        }
         self.credentials(name, &task.container);
         // It changes what Docker's clients read, and then write back with their own rights.
         self.add_unless(spelling.is_empty(), "option", "spelling");
@@ -522,6 +525,9 @@ impl RequiredAllowances<'_> {
                 let is_own =
                     !external && driver_options.is_empty() && self.stack.has_volume(source);
                 self.add_unless(source.is_empty() || is_own, "volume", source);
+                for path in self.stack.folders_of(source) {
+                    self.add(if *read_only { "bind-ro" } else { "bind" }, path);
+                }
             }
             MountKind::Image => self.image(source),
             MountKind::Tmpfs | MountKind::Files => {}

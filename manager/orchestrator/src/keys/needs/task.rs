@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::{
     ComposeNaming, ContainerOptions, Hook, NetworkAttachment, NodeAttachment, PreStart,
-    ServiceSpec, Share, TaskSpec,
+    ServiceSpec, Share, TaskSpec, short_name,
 };
 
 use super::RequiredAllowances;
@@ -21,7 +21,8 @@ impl RequiredAllowances<'_> {
             pre_start,
             post_start,
             pre_stop,
-            naming,
+            // It depends on the name of the service: see `container_name`.
+            naming: _,
             resources: _,
             restart: _,
             placement: _,
@@ -82,18 +83,13 @@ impl RequiredAllowances<'_> {
         {
             self.add_unless(!privileged, "option", "privileged");
         }
+    }
 
-        if let Some(ComposeNaming {
-            container_name: Some(name),
-            underscores: _,
-            origin: _,
-        }) = naming
-        {
-            // People and scripts on the host would take the task for the container of that name.
-            let rest = name.strip_prefix(self.stack.name);
-            let is_own = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '_']));
-            self.add_unless(is_own, "name", name);
-        }
+    /// People and scripts on the host would take a task for the container whose name it has.
+    pub(super) fn container_name(&mut self, service: &str, naming: &ComposeNaming) {
+        let stack = self.stack.name;
+        let name = naming.container(stack, short_name(stack, service), 1);
+        self.add_unless(self.stack.has_container_name(&name), "name", &name);
     }
 
     /// A task can do all that its owners can. The versions that run count too, because somebody
