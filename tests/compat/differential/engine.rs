@@ -27,7 +27,7 @@ pub(crate) struct Outcome {
 }
 
 /// The label of a task's container with the value `STACK_SERVICE.SLOT.ID`.
-const TASK_NAME: &str = "com.docker.swarm.task.name";
+const TASK_NAME: &str = "mini.task.name";
 
 /// The node of the cluster.
 const NODE: &str = "node1";

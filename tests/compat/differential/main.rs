@@ -157,7 +157,9 @@ fn compare(engines: &mut [Engine; 2], script: &Script) -> Comparison {
             let is_harmless = HARMLESS_IN_A_STACK.iter().any(|end| text.ends_with(end));
             *fact != engine::RESULT && !(is_harmless && engines[0].is_cluster())
         };
-        if different.iter().any(is_lasting) {
+        // The managers may take a moment to replace a container that was removed by hand.
+        let is_by_hand = command.starts_with("stack: $engine");
+        if is_by_hand || different.iter().any(is_lasting) {
             break;
         }
     }

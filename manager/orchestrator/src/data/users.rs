@@ -94,8 +94,9 @@ pub(crate) fn users_on<'a>(view: &'a View, node_id: &str) -> Vec<User<'a>> {
         let kept = mounts(view, service, task, slot).into_iter();
         user.sources
             .extend(kept.map(|mount| (mount.source, mount.access != DataAccess::Reader)));
-        // The data of a pod moves as a whole.
-        for (other, slot) in pod_slots(view, service, task) {
+        // The data of a pod moves as a whole, but that of a vacated slot may be removed.
+        let of_pod = pod_slots(view, service, task);
+        for (other, slot) in of_pod.filter(|(other, slot)| !is_vacated(other, *slot)) {
             let of_pod = mounts(view, other, &other.spec.task, slot).into_iter();
             user.sources
                 .extend(of_pod.map(|mount| (mount.source, mount.access != DataAccess::Reader)));

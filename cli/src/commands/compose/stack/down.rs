@@ -16,8 +16,7 @@ pub(super) fn down(args: DownArgs, stack: &Stack, source: &ProjectSource) -> Out
     let DownArgs {
         volumes,
         rmi,
-        // Without names, all of its services are removed.
-        remove_orphans: _,
+        remove_orphans,
         timeout,
         services: names,
     } = args;
@@ -33,9 +32,13 @@ pub(super) fn down(args: DownArgs, stack: &Stack, source: &ProjectSource) -> Out
         stack.services(&[])?
     } else {
         let selection = source.selection(&names)?;
-        let named = stack.selected(&selection)?;
+        let mut named = stack.selected(&selection)?;
         // Docker Compose makes this difference too.
         match selection.files {
+            Some(files) if remove_orphans => {
+                named.extend(stack.orphans(&files));
+                named
+            }
             Some(_) => named,
             None => stack.with_dependents(named),
         }

@@ -158,11 +158,12 @@ pub(super) fn run(
 /// No `up` keeps that one up to date.
 fn needs_deployment(name: &String, stack: &Stack, source: &ProjectSource) -> Result<bool, Failure> {
     let has_run = |service: &Service| service.suspended() != Some(SuspensionKind::Created);
+    // A mistake in the files is reported in any case.
+    let files = source.selection(std::slice::from_ref(name))?.files;
     if !stack.is_deployed() || stack.service(name).is_ok_and(has_run) {
         return Ok(false);
     }
 
-    let files = source.selection(std::slice::from_ref(name))?.files;
     Ok(files.is_some_and(|files| files.services.iter().any(|one| one.name == *name)))
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use api::v1::operate_services_request::Verb;
 use api::v1::{GetStackRequest, OperateServicesRequest, ServiceView, StackView, TaskView};
+use compose::Project;
 use model::{Service, Task};
 use project::{Event, Selection};
 use tokio::time::Instant;
@@ -49,6 +50,20 @@ impl Stack {
             takes_all || chosen.iter().any(|one| one.name == name)
         });
         Ok(services)
+    }
+
+    /// Returns the deployed services that the files don't have, not even in a profile.
+    pub(super) fn orphans(&self, files: &Project) -> Vec<&Service> {
+        let is_described = |name: &str| {
+            let name = self.short_name(name);
+            files.services.iter().any(|one| one.name == name)
+                || files.disabled.iter().any(|other| other == name)
+        };
+        let is_orphan = |service: &&Service| match &service.spec.task.pre_start {
+            Some(hook) => !is_described(&hook.service),
+            None => !is_described(&service.spec.name),
+        };
+        self.deployed().filter(is_orphan).collect()
     }
 
     /// Adds the services that these depend on, directly or not.
