@@ -159,12 +159,13 @@ pub(super) fn run(
 fn needs_deployment(name: &String, stack: &Stack, source: &ProjectSource) -> Result<bool, Failure> {
     let has_run = |service: &Service| service.suspended() != Some(SuspensionKind::Created);
     // A mistake in the files is reported in any case.
-    let files = source.selection(std::slice::from_ref(name))?.files;
-    if !stack.is_deployed() || stack.service(name).is_ok_and(has_run) {
+    let selection = source.selection(std::slice::from_ref(name))?;
+    let Some(files) = &selection.files else {
         return Ok(false);
-    }
+    };
+    project::select(files, &selection.names, false)?;
 
-    Ok(files.is_some_and(|files| files.services.iter().any(|one| one.name == *name)))
+    Ok(stack.is_deployed() && !stack.service(name).is_ok_and(has_run))
 }
 
 /// Reads the values of `--volume`. A name can be the key of a volume in the files.

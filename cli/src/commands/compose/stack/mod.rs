@@ -58,7 +58,7 @@ pub(super) fn perform(
         Verb::Run(args) => return exec::run(args, stack, source, invocation),
         Verb::Cp(args) => return cp::copy(&args, stack, invocation),
         Verb::Restart(args) => return restart::restart(args, stack, source),
-        Verb::Scale(args) => return restart::scale(args, stack),
+        Verb::Scale(args) => return restart::scale(args, stack, source),
         Verb::Stats(args) => return stats::stats(args, stack),
         Verb::Top(args) => return top::top(args, stack),
         Verb::Plan(args) => return deployments::plan(&args, stack, source, invocation),

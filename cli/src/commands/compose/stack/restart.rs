@@ -40,8 +40,12 @@ pub(super) fn restart(args: RestartArgs, stack: &Stack, source: &ProjectSource) 
     WaitArgs::default().with_each(&stack.client, &changed)
 }
 
-pub(super) fn scale(args: ScaleArgs, stack: &Stack) -> Outcome {
+pub(super) fn scale(args: ScaleArgs, stack: &Stack, source: &ProjectSource) -> Outcome {
     let ScaleArgs { no_deps, numbers } = args;
+    // The files that the command names must have these services.
+    let names: Vec<String> = numbers.iter().map(|(name, _)| name.clone()).collect();
+    stack.selected(&source.selection(&names)?)?;
+
     let mut services = Vec::new();
     let mut targets = Vec::new();
     for (name, number) in &numbers {
