@@ -282,6 +282,7 @@ fn one_runs(
             if !is_new
                 || older.revision != newer.revision
                 || rebalances(view, newer)
+                || spreads(view, older, newer)
                 || !stays(view, older)
                 || !stays(view, newer) =>
         {
@@ -292,6 +293,13 @@ fn one_runs(
             more.len()
         ))),
     }
+}
+
+/// Whether a task is the first of its service to leave the node that has all the others.
+fn spreads(view: &View, older: &Task, newer: &Task) -> bool {
+    let tasks = view.tasks_of(&older.service_id);
+    let mut others = tasks.filter(|task| task.is_wanted() && task.id != newer.id);
+    newer.node_id != older.node_id && others.all(|task| task.node_id == older.node_id)
 }
 
 fn rebalances(view: &View, task: &Task) -> bool {

@@ -174,6 +174,9 @@ impl Dirty {
         self.allocation |= allocator::may_need_addresses(view, task, what == EventKind::Removed);
         if let Some(service) = service {
             self.note_pod(view, service);
+            if service.is_stopped() {
+                self.note_stopped_services(view, &service.stack_id);
+            }
         }
         if what == EventKind::Created || (what == EventKind::Updated && !is_reported) {
             return;
@@ -192,9 +195,6 @@ impl Dirty {
             let bound = neighbours.filter(|other| other.owners.values().any(|id| *id == task.id));
             self.services
                 .extend(bound.map(|other| other.service_id.clone()));
-        }
-        if service.is_stopped() {
-            self.note_stopped_services(view, &service.stack_id);
         }
         let Some(dependents) = self.dependents.get(&service.spec.name) else {
             return;
