@@ -154,10 +154,9 @@ fn command_line(words: &[String]) -> String {
 
 /// The published ports of a running container, then those that are only exposed.
 fn ports(container: &Container) -> Vec<Value> {
-    let endpoints = container.endpoints.iter();
-    let published = endpoints.flat_map(|endpoint| &endpoint.ports);
-    let published = published.flat_map(|port| port.by_address());
-    let mut ports: Vec<Value> = published
+    let mut ports: Vec<Value> = container
+        .published_ports()
+        .flat_map(|port| port.by_address())
         .map(|port| {
             json!({
                 "IP": port.host_address().ip(),

@@ -98,9 +98,8 @@ fn restarts(container: &Container) -> Option<String> {
 fn reach(container: &Container) -> Vec<String> {
     let endpoints = &container.endpoints;
     if !published_ports(container).is_empty() {
-        return endpoints
-            .iter()
-            .flat_map(|endpoint| &endpoint.ports)
+        return container
+            .published_ports()
             .filter(|port| port.host_ip.is_some_and(|ip| ip.is_loopback()))
             .map(|port| format!("only this host can reach {port}"))
             .collect();

@@ -251,6 +251,8 @@ pub const CLUSTER_NETWORK_LABEL: &str = "mini.network.id";
 /// The label of a container that runs a task of a cluster: the ID of the task.
 pub const TASK_LABEL: &str = "mini.task.id";
 
+/// The label with the ID of a task's service.
+pub const SERVICE_ID_LABEL: &str = "mini.service.id";
 /// The label with the name of a task's service.
 pub const SERVICE_NAME_LABEL: &str = "mini.service.name";
 /// The label with the names of the services that a task depends on, separated by commas.

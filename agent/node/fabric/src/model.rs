@@ -126,6 +126,23 @@ impl PublishedPort {
     pub fn answers(&self, version: IpVersion) -> bool {
         self.only.is_none_or(|only| only == version)
     }
+
+    /// Returns it as a port of one host.
+    pub fn mapping(&self) -> network::PortMapping {
+        let host_ip = match (self.only, self.private) {
+            (None, false) => None,
+            (Some(IpVersion::V4), false) => Some(Ipv4Addr::UNSPECIFIED.into()),
+            (Some(IpVersion::V6), false) => Some(Ipv6Addr::UNSPECIFIED.into()),
+            (None | Some(IpVersion::V4), true) => Some(Ipv4Addr::LOCALHOST.into()),
+            (Some(IpVersion::V6), true) => Some(Ipv6Addr::LOCALHOST.into()),
+        };
+        network::PortMapping {
+            host_ip,
+            host_port: self.published,
+            container_port: self.target,
+            protocol: self.protocol,
+        }
+    }
 }
 
 /// A version of IP.

@@ -34,9 +34,7 @@ pub(crate) fn port(args: PortArgs, invocation: &Invocation) -> Outcome {
 
 fn lines(container: &Container, port: Option<&str>) -> Vec<String> {
     let ports = container
-        .endpoints
-        .iter()
-        .flat_map(|endpoint| &endpoint.ports)
+        .published_ports()
         .flat_map(|port| port.by_address());
     let line = |mapping: engine::PortMapping| {
         let inner = format!("{}/{}", mapping.container_port, mapping.protocol);

@@ -56,6 +56,7 @@ pub(crate) fn container() -> Container {
             stopped_by_host: false,
         },
         endpoints: vec![endpoint(&id)],
+        service_ports: Vec::new(),
     }
 }
 

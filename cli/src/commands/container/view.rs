@@ -112,9 +112,7 @@ fn ports(container: &Container) -> String {
         return String::new();
     }
     let mut published: Vec<PortMapping> = container
-        .endpoints
-        .iter()
-        .flat_map(|endpoint| &endpoint.ports)
+        .published_ports()
         .flat_map(|port| port.by_address())
         .collect();
     published.sort_by_key(|port| {

@@ -230,10 +230,7 @@ fn of_container(container: &Container, problems: &[Problem]) -> Details {
     let record = &container.record;
     let state = &container.state;
     let summary = summary(container, problems);
-    let ports = container
-        .endpoints
-        .iter()
-        .flat_map(|endpoint| &endpoint.ports);
+    let ports = container.published_ports();
     let ports = ports.map(|port| format!("{} -> {}", port.host_port, port.container_port));
     let mut facts = vec![
         Fact::at("State", summary.phase().name(), summary.since_ms),

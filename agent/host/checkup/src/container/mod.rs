@@ -288,10 +288,7 @@ fn unreached_ports(facts: &Facts<'_>, now: Timestamp) -> Vec<Problem> {
 
 /// Returns the ports of a container to which the host or its ingress forwards.
 pub(crate) fn published_ports(container: &Container) -> BTreeSet<Port> {
-    let mappings = container
-        .endpoints
-        .iter()
-        .flat_map(|endpoint| &endpoint.ports);
+    let mappings = container.published_ports();
     let published = mappings.map(|mapping| Port {
         transport: match mapping.protocol {
             Protocol::Tcp => Transport::Tcp,

@@ -144,8 +144,7 @@ fn exposes(container: &Container, wanted: ExposedPort) -> bool {
 }
 
 fn publishes(container: &Container, wanted: ExposedPort) -> bool {
-    let endpoints = container.endpoints.iter();
-    endpoints.flat_map(|endpoint| &endpoint.ports).any(|port| {
+    container.published_ports().any(|port| {
         port.protocol.to_string() == wanted.protocol.to_string()
             && (wanted.first..=wanted.last).contains(&port.host_port)
     })

@@ -202,5 +202,12 @@ fn requested_bindings(container: &Container) -> Value {
                 .push(json!({ "HostIp": address.as_deref().unwrap_or_default(), "HostPort": host_port }));
         }
     }
+    for port in &container.service_ports {
+        let address = port.host_ip.map(|address| address.to_string());
+        ports
+            .entry(format!("{}/{}", port.container_port, port.protocol))
+            .or_default()
+            .push(json!({ "HostIp": address.unwrap_or_default(), "HostPort": port.host_port.to_string() }));
+    }
     json!(ports)
 }

@@ -219,9 +219,7 @@ fn port_bindings(container: &Container) -> Value {
         }
     }
     for port in container
-        .endpoints
-        .iter()
-        .flat_map(|endpoint| &endpoint.ports)
+        .published_ports()
         .flat_map(|port| port.by_address())
     {
         let binding = json!({

@@ -1,10 +1,11 @@
 //! Networks as a person handles them, and the helper processes that serve them.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use network::{Network, NetworkSpec, OverlaySpec};
+use network::{Network, NetworkSpec, OverlaySpec, PortMapping};
 use runtime::sandbox::{Role, Sandbox};
 
 use crate::conflicts;
@@ -12,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::events;
 use crate::events::Event;
 use crate::networking::{Networks, services};
+use crate::record::service_ports;
 
 /// How long the managers and the daemon may take to bring a new network to this node, and how often
 /// that is checked.
@@ -168,5 +170,13 @@ impl<'a> Networks<'a> {
     /// `chain FORWARD of nftables table filter`. One that can't be read is left out.
     pub fn dropping_firewalls(&self) -> Vec<String> {
         self.base.networks.dropping_chains().unwrap_or_default()
+    }
+
+    /// Replaces the ports that are shown for the tasks of each service, by the service's ID.
+    ///
+    /// # Errors
+    /// If a file can't be written or removed.
+    pub fn show_service_ports(&self, ports: &BTreeMap<String, Vec<PortMapping>>) -> Result<()> {
+        service_ports::write(&self.base.layout, ports)
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod records;
 pub(crate) mod request;
 pub(crate) mod restart;
 pub(crate) mod running;
+pub(crate) mod service_ports;
 pub(crate) mod sockets;
 
 use std::collections::BTreeMap;
@@ -21,7 +22,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use network::Endpoint;
+use network::{Endpoint, PortMapping};
 use serde::{Deserialize, Serialize};
 use spec::health::HealthCheck;
 use spec::port::ExposedPort;
@@ -39,6 +40,9 @@ pub struct Container {
     pub state: State,
     /// Its places in networks, while it runs; published ports with them.
     pub endpoints: Vec<Endpoint>,
+    /// The ports that this node publishes for the service of a task, while it runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub service_ports: Vec<PortMapping>,
 }
 
 impl Container {

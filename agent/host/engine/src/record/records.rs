@@ -194,10 +194,16 @@ pub(crate) fn container(
         .filter(|endpoint| endpoint.id == record.id)
         .cloned()
         .collect();
+    let service_ports = if alive {
+        super::service_ports::read(layout, &record)?
+    } else {
+        Vec::new()
+    };
     Ok(Container {
         record,
         state,
         endpoints,
+        service_ports,
     })
 }
 

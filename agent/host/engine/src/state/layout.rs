@@ -227,6 +227,11 @@ impl Layout {
         self.run.join("workspaces").join(id)
     }
 
+    /// Has a file for each service of the cluster with published ports, named by its ID.
+    pub(crate) fn service_ports(&self) -> PathBuf {
+        self.run.join("service-ports")
+    }
+
     pub(crate) fn run_containers(&self) -> PathBuf {
         self.run.join("containers")
     }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{MutexGuard, PoisonError};
 
-use engine::TASK_LABEL;
+use engine::{SERVICE_ID_LABEL, TASK_LABEL};
 use spec::network::NetworkAttach;
 
 use super::observe::observed;
-use super::run_spec::{SERVICE_ID_LABEL, compose_labels, run_spec, with_template_values};
+use super::run_spec::{compose_labels, run_spec, with_template_values};
 use super::{Inner, data};
 use crate::assigned_task::AssignedTask;
 use crate::executor::Container;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use api::v1::ArchivedLogs;
 use bytes::Bytes;
-use engine::{Engine, LogEntry, LogStream};
+use engine::{Engine, LogEntry, LogStream, SERVICE_ID_LABEL};
 use tokio::sync::{mpsc, oneshot};
 
-use super::run_spec::{SERVICE_ID_LABEL, TASK_NAME_LABEL};
+use super::run_spec::TASK_NAME_LABEL;
 use crate::executor::{LogLine, LogOptions, Logs};
 use crate::failure::{Failure, absent};
 

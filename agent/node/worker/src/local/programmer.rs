@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use api::v1::Problem;
-use engine::Engine;
-use fabric::{Dataplane, Fabric, open_flows};
+use engine::{Engine, PortMapping};
+use fabric::{Dataplane, Fabric, PublishedPort, open_flows};
 use network::resolver::SharedNames;
 
 use super::reservations::{self, Port, PortConflicts, Reservations};
@@ -29,6 +29,8 @@ struct State {
     network_state: Option<Arc<DesiredNetworkState>>,
     /// The programmed names; `None` until this process has written any.
     names: Option<SharedNames>,
+    /// The ports that the engine shows; `None` until this process has written any.
+    shown_ports: Option<BTreeMap<String, Vec<PortMapping>>>,
     reservations: Reservations,
     /// Ports that something else keeps, with the holder.
     foreign: BTreeMap<Port, String>,
@@ -173,13 +175,21 @@ impl State {
             Some(dataplane) => dataplane,
             none => none.insert(opened(&programmer.engine, &programmer.tunnel)?),
         };
-        let applied = dataplane.program(&effective(fabric, &taken.foreign));
+        let effective = effective(fabric, &taken.foreign);
+        let applied = dataplane.program(&effective);
         let problems = left_out(dataplane);
         if self.names.as_ref() != Some(names) {
             networks.put_names(names)?;
             self.names = Some(names.clone());
         }
         let warnings = applied?;
+
+        let ports = ports_by_service(&effective);
+        if self.shown_ports.as_ref() != Some(&ports) {
+            programmer.engine.networks().show_service_ports(&ports)?;
+            self.shown_ports = Some(ports);
+        }
+
         self.foreign.clone_from(&taken.foreign);
         let mut programmed = programmed(taken, fabric);
         programmed.warnings.extend(warnings);
@@ -208,6 +218,7 @@ impl State {
     fn unprogram(&mut self, engine: &Engine, tunnel: &Tunnel) -> Result<(), Failure> {
         let networks = engine.networks().of_node();
         networks.remove_names()?;
+        engine.networks().show_service_ports(&BTreeMap::new())?;
         let dataplane = match self.dataplane.take() {
             Some(dataplane) => dataplane,
             None => opened(engine, tunnel)?,
@@ -251,6 +262,18 @@ fn left_out(dataplane: &Dataplane) -> Vec<Problem> {
         ..Problem::default()
     });
     problems.collect()
+}
+
+/// Returns the published ports of each service that has any, by its ID.
+fn ports_by_service(fabric: &Fabric) -> BTreeMap<String, Vec<PortMapping>> {
+    let mappings =
+        |ports: &BTreeSet<PublishedPort>| ports.iter().map(PublishedPort::mapping).collect();
+    fabric
+        .services
+        .iter()
+        .filter(|(_, service)| !service.ports.is_empty())
+        .map(|(id, service)| (id.clone(), mappings(&service.ports)))
+        .collect()
 }
 
 /// The fabric without ports that others hold.

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use engine::{
-    DEPENDENCIES_LABEL, RESTART_LABEL, Release, RunSpec, SERVICE_NAME_LABEL, Stdio, TASK_LABEL,
+    DEPENDENCIES_LABEL, RESTART_LABEL, Release, RunSpec, SERVICE_ID_LABEL, SERVICE_NAME_LABEL,
+    Stdio, TASK_LABEL,
 };
 use jiff::Timestamp;
 use model::template::TemplateValues;
@@ -21,7 +22,6 @@ use super::memory_files::MemoryFile;
 use crate::assigned_task::AssignedTask;
 use crate::failure::Failure;
 
-pub(super) const SERVICE_ID_LABEL: &str = "mini.service.id";
 /// Its value is `<service>.<slot>.<task id>`.
 pub(super) const TASK_NAME_LABEL: &str = "mini.task.name";
 /// The name that Docker Compose would give the container. It has it while no other does.
