@@ -226,8 +226,9 @@ fn endpoint(view: &View, service: &Service, task: &Task, state: EndpointState) -
     })
 }
 
-/// The name that Docker Compose would give to the container of a task.
-fn container_name(view: &View, service: &Service, task: &Task) -> Option<String> {
+/// Returns the name that Docker Compose would give to the container of a task; `None` if it has
+/// Swarm's names, or runs a one-off command.
+pub fn container_name(view: &View, service: &Service, task: &Task) -> Option<String> {
     let spec = &view.revision(&service.id, task.revision)?.task;
     let naming = spec.naming.as_ref().filter(|_| spec.one_off.is_none())?;
     let stack = &view.stacks().get(&service.stack_id)?.name;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::{Node, Task};
+use orchestrator::endpoints;
 use store::{Stored, Table, View};
 use tonic::Status;
 
@@ -45,9 +46,32 @@ pub(crate) fn by_name<'a, T: Stored>(table: &'a Table<T>, name_or_id: &str) -> O
     table.get(name_or_id).or_else(|| table.named(name_or_id))
 }
 
+/// Finds tasks by the name of their slot, or by the name or ID of their container.
+pub(crate) fn tasks_named<'a>(view: &'a View, name_or_id: &str) -> Option<Vec<&'a Arc<Task>>> {
+    tasks_in_slot(view, name_or_id).or_else(|| tasks_of_container(view, name_or_id))
+}
+
+/// The tasks of the container that `compose ps` lists by this name or ID; `None` unless these are
+/// tasks of exactly one service.
+fn tasks_of_container<'a>(view: &'a View, name_or_id: &str) -> Option<Vec<&'a Arc<Task>>> {
+    const SHORT_ID: usize = 12;
+
+    let is_it = |task: &&Arc<Task>| {
+        let service = view.services().get(&task.service_id);
+        let name = service.and_then(|service| endpoints::container_name(view, service, task));
+        name.as_deref() == Some(name_or_id)
+            || (name_or_id.len() >= SHORT_ID && task.status.container_id.starts_with(name_or_id))
+    };
+    let tasks: Vec<_> = view.tasks().iter().filter(is_it).collect();
+
+    let service_id = &tasks.first()?.service_id;
+    let is_unique = tasks.iter().all(|task| task.service_id == *service_id);
+    is_unique.then_some(tasks)
+}
+
 /// The tasks called `web.2`, or `web.<node>` for global services; `None` if there is no such
 /// service.
-pub(crate) fn tasks_named<'a>(view: &'a View, name_or_id: &str) -> Option<Vec<&'a Arc<Task>>> {
+fn tasks_in_slot<'a>(view: &'a View, name_or_id: &str) -> Option<Vec<&'a Arc<Task>>> {
     let (service, place) = name_or_id.rsplit_once('.')?;
     let service = view.services().named(service)?;
     let is_it = |task: &&Arc<Task>| {

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use api::v1::{GetTaskRequest, ListTasksReply, ListTasksRequest, TaskView};
 use model::{NodeState, Task};
-use orchestrator::{data, status};
+use orchestrator::{data, endpoints, status};
 use spec::Timestamp;
 use store::View;
 use tonic::Status;
@@ -111,6 +111,9 @@ fn show(view: &View, task: &Task, now: Timestamp) -> TaskView {
     TaskView {
         name: task.name(&service_name),
         service_name,
+        container_name: service
+            .and_then(|service| endpoints::container_name(view, service, task))
+            .unwrap_or_default(),
         image: revision.map_or_else(String::new, |revision| {
             revision.task.container.image.clone()
         }),

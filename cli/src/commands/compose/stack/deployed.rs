@@ -193,6 +193,27 @@ impl Replica {
         self.task.is_live() && self.task.is_wanted()
     }
 
+    /// Returns the name that `compose ps` shows. A container that Compose would have made has its
+    /// name until it is replaced.
+    pub(super) fn name(&self) -> &str {
+        if self.is_current() && !self.view.container_name.is_empty() {
+            &self.view.container_name
+        } else {
+            &self.view.name
+        }
+    }
+
+    /// Returns the ID that `compose ps` shows: that of the container if Compose would have made it,
+    /// because scripts pass it to `docker exec` and `docker inspect`, and else that of the task.
+    pub(super) fn id(&self) -> &str {
+        let container_id = &self.task.status.container_id;
+        if self.view.container_name.is_empty() || container_id.is_empty() {
+            &self.task.id
+        } else {
+            container_id
+        }
+    }
+
     /// Whether it stands for its slot, and not for the slot's history.
     pub(super) fn is_current(&self) -> bool {
         self.task.desired_state() <= TaskState::Running || self.task.keeps_container

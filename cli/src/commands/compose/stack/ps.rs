@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use console::print_stderr;
 use jiff::Timestamp;
-use model::{Service, ServiceSpec, Task, TaskState};
+use model::{Health, Service, ServiceSpec, Task, TaskState};
 use serde_json::{Value, json};
 
 use super::deployed::{Replica, Stack};
@@ -59,7 +59,7 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
         let names: BTreeSet<&String> = replicas.iter().map(|replica| &replica.service).collect();
         names.iter().map(|name| format!("{name}\n")).collect()
     } else if quiet {
-        let ids = replicas.iter().map(|replica| &replica.task.id);
+        let ids = replicas.iter().map(Replica::id);
         ids.map(|id| format!("{id}\n")).collect()
     } else {
         let rows = replicas.iter().map(|replica| row(stack, replica, no_trunc));
@@ -105,6 +105,14 @@ fn row(stack: &Stack, replica: &Replica, full: bool) -> Value {
     let now = Timestamp::now();
     let created = Timestamp::from(task.meta.created_at);
     let waiting = view.waiting.as_ref().map_or("", |waiting| &waiting.detail);
+    let is_probed = task.is_live() && !view.node_is_down;
+    let health =
+        Some(task.status.health()).filter(|health| is_probed && *health != Health::Unprobed);
+    let mut status = current(task, waiting, view.node_is_down, now);
+    if let Some(health) = health {
+        status = format!("{status} ({health})");
+    }
+
     let image = match view.image.split_once('@') {
         Some((name, _)) if !full => name,
         _ => &view.image,
@@ -118,17 +126,17 @@ fn row(stack: &Stack, replica: &Replica, full: bool) -> Value {
     let mounts = container.mounts.iter();
     let networks = spec.task.networks.iter();
     json!({
-        "ID": short_id(&task.id, full),
-        "Name": view.name,
+        "ID": short_id(replica.id(), full),
+        "Name": replica.name(),
         "Image": image,
         "Command": joined(words, " "),
         "Project": stack.name,
         "Service": service,
         "CreatedAt": moment_of(task.meta.created_at),
         "RunningFor": ago(created, now),
-        "Status": current(task, waiting, view.node_is_down, now),
+        "Status": status,
         "State": state(task),
-        "Health": task.status.health().to_string(),
+        "Health": health.map(|health| health.to_string()).unwrap_or_default(),
         "ExitCode": task.status.exit_code.unwrap_or(0),
         "Ports": joined(ports.map(port::shown), ", "),
         "Labels": joined(labels.map(|(name, value)| format!("{name}={value}")), ","),
