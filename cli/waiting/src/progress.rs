@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use api::v1::{ServiceView, StackView, TaskView};
 use model::{
-    Cause, Reason, ReasonKind, Rollout, RolloutState, ServiceMode, Task, TaskState, Timestamp,
+    Cause, Reason, ReasonKind, Rollout, RolloutState, ServiceMode, SuspensionKind, Task, TaskState,
+    Timestamp,
 };
 
 /// Everything that is shown at one moment.
@@ -29,6 +30,8 @@ pub(crate) struct ServiceProgress {
     pub(crate) scheduled: bool,
     /// Whether it is a job that only a person starts.
     pub(crate) manual: bool,
+    /// How it was stopped or paused.
+    pub(crate) suspended: Option<SuspensionKind>,
     pub(crate) running: u64,
     pub(crate) wanted: u64,
     pub(crate) completed: u64,
@@ -145,6 +148,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         job,
         scheduled: !service.spec.schedules().is_empty(),
         manual: service.spec.is_triggered() && service.spec.schedules().is_empty(),
+        suspended: service.suspended(),
         running: view.running,
         wanted: view.wanted,
         completed: view.completed,
@@ -243,6 +247,9 @@ impl ServiceProgress {
             Some(RolloutState::RolledBack) if self.failed => "rolled back",
             _ if self.failed => "failed",
             _ if self.failing => "failing",
+            _ if self.converged && self.suspended == Some(SuspensionKind::Created) => "created",
+            _ if self.converged && self.suspended == Some(SuspensionKind::Paused) => "paused",
+            _ if self.converged && self.suspended.is_some() => "stopped",
             _ if self.converged && self.scheduled => "scheduled",
             _ if self.converged && self.manual => "ready for `compose run`",
             _ if self.converged && self.job => "complete",

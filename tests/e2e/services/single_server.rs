@@ -54,6 +54,8 @@ fn only_its_triggers_start_a_job() {
     let stack = format!(
         "minictl up -d; {by_hand}
         prints 'nothing to change' minictl up -d; prints '(manual)' minictl service ls
+        prints 'compose -p shop stop web' with_stderr minictl stop shop-web-1; minictl compose stop
+        said=$(with_stderr minictl compose start); [[ $said == *web*Started* && $said == *tick*Scheduled* && $said != *migrate* ]]
         for second in $(seq 90); do minictl compose exec web test -e /runs/tick && exit; sleep 1; done; false"
     );
     in_shop(&cluster, "node1", &stack);
@@ -171,7 +173,8 @@ fn a_folder_keeps_its_tasks_when_the_cluster_grows() {
         eventually prints node2 minictl node ls; prints 'nothing to change' minictl up -d
         minictl compose scale db=2; [ "$(node_of db)" = 'node1 node1' ]; minictl compose scale db=1
 
-        refuses 'minictl volume move shop_files.d' minictl node drain node1
+        said=$(code 1 with_stderr minictl node drain node1)
+        [[ $said == *'minictl volume move shop_files.d'* && $said == *'html as it was at the last deployment'* ]]
         [ "$(node_of db) $(node_of web)" = 'node1 node2' ]; prints second on web 'cat /html/page'
         [[ $(minictl why shop_db || true) == *'minictl volume move shop_files.d'* ]]
 

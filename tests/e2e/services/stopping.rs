@@ -57,8 +57,11 @@ fn check(script: &str) {
 fn stopped_services_come_back_in_their_containers() {
     check(
         r#"
-        minictl compose create; are 'db created web created'; [ -z "$(minictl compose ps -q)" ]
+        prints 'web: 0/0 created' with_stderr minictl compose create
+        are 'db created web created'; [ -z "$(minictl compose ps -q)" ]
         minictl compose start web; are 'db running web running'
+        [[ $(minictl compose ps db) == *shop-db-1*'(healthy)'* ]]
+        prints ROLE=db minictl service exec shop-db-1 env; prints ROLE=web minictl service exec $(task web) env
         minictl compose exec web sh -c 'echo layer >/file; echo volume >/anonymous/file'
 
         minictl compose --dry-run stop; are 'db running web running'

@@ -6,7 +6,7 @@ use std::time::Duration;
 use api::v1::{ListTasksRequest, TaskView, VolumeSummary};
 use client::Client;
 use console::warn;
-use model::{Availability, Node, OperationKind, Reason, Task, TaskState};
+use model::{Availability, MountKind, Node, OperationKind, Reason, Revision, Task, TaskState};
 use tokio::time::Instant;
 use tonic::Code;
 use waiting::{ChangeWatcher, MAX_INTERVAL};
@@ -49,6 +49,39 @@ pub(super) fn slots(client: &Client, node: &Node) -> Result<BTreeSet<Slot>, Fail
     Ok(running
         .map(|task| (task.service_id.clone(), task.slot))
         .collect())
+}
+
+/// Warns of the read-only folders that tasks mount on a node. On any other node they get a copy,
+/// which lacks the edits since the last deployment.
+pub(super) fn warn_of_folders(client: &Client, node: &Node) -> Result<(), Failure> {
+    let listed = client.list_tasks(ListTasksRequest {
+        node: node.id.clone(),
+        ..ListTasksRequest::default()
+    })?;
+    let is_running = |revision: &&Revision| {
+        let mut tasks = listed.tasks.iter().filter_map(|view| view.task.as_ref());
+        tasks.any(|task| {
+            task.is_live()
+                && task.service_id == revision.service_id
+                && task.revision == revision.number
+        })
+    };
+
+    let folders: BTreeSet<&str> = listed
+        .revisions
+        .iter()
+        .filter(is_running)
+        .flat_map(|revision| &revision.task.container.mounts)
+        .filter(|mount| mount.kind() == MountKind::Files)
+        .filter_map(|mount| mount.files.as_ref()?.folder_on(&node.id))
+        .collect();
+    for folder in folders {
+        warn(&format!(
+            "other nodes get {folder} as it was at the last deployment; if you have edited it since, run `minictl up -d` in its project on {}",
+            node.description.hostname
+        ));
+    }
+    Ok(())
 }
 
 /// Follows the moves of a drained node's volumes, and names what stays there. `node` is as it was

@@ -65,6 +65,7 @@ pub(crate) fn update(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
     let (node, _) = super::requests::get(&client, &args.node)?;
     let mut slots = if drains {
+        evacuation::warn_of_folders(&client, &node)?;
         evacuation::slots(&client, &node)?
     } else {
         BTreeSet::new()

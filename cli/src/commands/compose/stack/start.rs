@@ -90,11 +90,31 @@ pub(super) fn start_all(
         let has_started = has_started(observed, version, until).map_err(|reason| {
             format!("service {name} has not started: {reason}; see `minictl why {name}`")
         })?;
-        if has_started {
-            tell(service, "Started");
+        if has_started && let Some(text) = result(observed, version) {
+            tell(service, text);
         }
         Ok(has_started)
     })
+}
+
+/// Returns what a start with this `version` has done to a service; `None` for a job that it has
+/// not run.
+fn result(observed: &Observed<'_>, version: u64) -> Option<&'static str> {
+    let spec = &observed.service.spec;
+    let has_new_run = |(task, _): &(&Task, _)| task.has_run() && is_new(task, version);
+
+    if !spec.schedules().is_empty() {
+        Some("Scheduled")
+    } else if !spec.is_job() || observed.tasks.iter().any(has_new_run) {
+        Some("Started")
+    } else {
+        None
+    }
+}
+
+/// Whether a task has begun or changed since the start with this `version`.
+fn is_new(task: &Task, version: u64) -> bool {
+    task.meta.version >= version && !task.keeps_container
 }
 
 /// Whether a service has come far enough since the start was stored with this `version`. The error
@@ -110,10 +130,9 @@ fn has_started(observed: &Observed<'_>, version: u64, until: Until) -> Result<bo
         return Err(format!("it is {kind}"));
     }
 
-    let is_new = |task: &Task| task.meta.version >= version && !task.keeps_container;
     let failed = tasks.iter().find(|(task, _)| {
         let has_failed = matches!(task.status.state(), TaskState::Failed | TaskState::Rejected);
-        is_new(task) && has_failed && (until == Until::Ready || !task.has_run())
+        is_new(task, version) && has_failed && (until == Until::Ready || !task.has_run())
     });
     if let Some((task, _)) = failed {
         return Err(task.status.error.clone());
@@ -124,7 +143,8 @@ fn has_started(observed: &Observed<'_>, version: u64, until: Until) -> Result<bo
         Until::Ready => status.running + status.completed,
         Until::Started => {
             let started = tasks.iter().filter(|(task, _)| {
-                task.has_run() && (is_new(task) || task.desired_state() == TaskState::Running)
+                task.has_run()
+                    && (is_new(task, version) || task.desired_state() == TaskState::Running)
             });
             let slots: BTreeSet<&str> = started.map(|(_, view)| view.name.as_str()).collect();
             slots.len() as u64
