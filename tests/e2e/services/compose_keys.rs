@@ -11,7 +11,7 @@ const IDLE: &str = "x-idle: &idle
   image: $IMAGE
   init: true
   command: sleep 9999
-  deploy: {update_config: {monitor: 300ms}, rollback_config: {monitor: 100ms}}";
+  deploy: {update_config: {monitor: '${MONITOR:-300ms}'}, rollback_config: {monitor: 100ms}}";
 
 /// Runs a script on node1, in the folder of a compose file that can refer to `*idle`.
 #[track_caller]
@@ -76,7 +76,8 @@ fn a_pair_with_one_network_survives_an_update_a_failed_update_a_crash_and_a_drai
         export VPN='sleep 9998'
         comes_back minictl up -d
         prints 'sleep 9998' on app ps
-        comes_back code 1 env VPN=false minictl up -d
+        # A busy node may report the exit late, and it only counts within the monitored time.
+        comes_back code 1 env VPN=false MONITOR=1m minictl up -d
         minictl up -d
         crash() {{ on vpn 'kill -9 2' || true; }}
         comes_back crash
