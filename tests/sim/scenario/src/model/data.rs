@@ -145,7 +145,10 @@ impl Data {
             && holders.count() == 1
             && !before.is_registry_away
             && has_one_good_user(before, volume);
-        let has_failed = reply.outcome != Outcome::Done;
+        // After a disk has gone back in time, the operator first has to choose one of the copies.
+        let is_asked = !self.volumes.get(volume)?.gone_back.is_empty()
+            && reply.error.contains("minictl volume failover");
+        let has_failed = reply.outcome != Outcome::Done && !is_asked;
         (source.disk != Disk::Good && is_possible && has_failed).then(|| {
             let detail = format!(
                 "{volume} can't leave a {:?} disk: {}",
