@@ -235,6 +235,51 @@ fn every_way_out_of_a_stack_needs_an_allowance() {
 }
 
 #[test]
+fn a_shared_service_counts_with_the_version_that_its_update_can_return_to() {
+    for (state, expected) in [
+        (RolloutState::Updating, "bind=/srv"),
+        (RolloutState::Paused, "bind=/srv"),
+        (RolloutState::Completed, ""),
+    ] {
+        let owner = |settings| {
+            spec("shop", &format!("name=shop_vpn {settings}"))
+                .services
+                .remove(0)
+        };
+        let service = Service {
+            id: "vpn".into(),
+            stack_id: "shop".into(),
+            spec: owner(""),
+            revision: 2,
+            rollout: Some(Rollout {
+                state: state.into(),
+                from: 1,
+                to: 2,
+                ..Rollout::default()
+            }),
+            ..Service::default()
+        };
+        let old = Revision {
+            id: Revision::id_of("vpn", 1),
+            service_id: "vpn".into(),
+            number: 1,
+            task: owner("bind=/srv").task,
+            ..Revision::default()
+        };
+        let mut view = cluster();
+        let transaction = Transaction {
+            changes: vec![Change::create(service), Change::create(old)],
+            ..Transaction::default()
+        };
+        assert_eq!(view.apply(transaction).reply.refusal, None);
+
+        let needed = missing(&view, &key("shop", ""), &spec("shop", "joins=shop_vpn"));
+        let needed: Vec<_> = needed.into_keys().collect();
+        assert_eq!(needed.join(" "), expected, "{state:?}");
+    }
+}
+
+#[test]
 fn a_build_needs_the_same_allowances_as_a_service() {
     let (view, spec) = (cluster(), spec("shop", ""));
     let build = |image: &str, base: &str, network: Option<&str>, ulimit: &str| BuildSpec {

@@ -10,6 +10,7 @@ use model::{
 use super::RequiredAllowances;
 use crate::allocator::INGRESS;
 use crate::service::slots::is_runnable;
+use crate::service::unfinished;
 
 impl RequiredAllowances<'_> {
     pub(super) fn task(&mut self, task: &TaskSpec) {
@@ -93,7 +94,8 @@ impl RequiredAllowances<'_> {
     }
 
     /// A task can do all that its owners can. The versions that run count too, because somebody
-    /// with more rights may have deployed them, and a new task may still be bound to them.
+    /// with more rights may have deployed them, and a new task may still be bound to them. So does
+    /// the version to which an update returns if it fails.
     pub(super) fn running_owners(&mut self, services: &[ServiceSpec]) {
         let view = self.stack.view;
         let mut open: Vec<&str> = services
@@ -107,12 +109,14 @@ impl RequiredAllowances<'_> {
                 continue;
             };
             let tasks = view.tasks_of(&owner.id).filter(|task| is_runnable(task));
-            let numbers: BTreeSet<u64> = tasks.map(|task| task.revision).collect();
+            let mut numbers: BTreeSet<u64> = tasks.map(|task| task.revision).collect();
+            numbers.extend(unfinished(owner).map(|update| update.from));
             let revisions = numbers
                 .into_iter()
                 .filter_map(|number| view.revision(&owner.id, number));
 
-            self.object = format!("service {name} as it runs, because another one shares it");
+            self.object =
+                format!("service {name} as it runs or may return, because another one shares it");
             for task in revisions
                 .map(|revision| &revision.task)
                 .chain([&owner.spec.task])
