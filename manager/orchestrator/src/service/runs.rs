@@ -36,12 +36,17 @@ pub(super) fn start_due<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
     let now = draft.now;
     let due_since = draft.service.next_run.filter(|due_at| *due_at <= now);
     let due = due_since.and_then(|since| timetable.due(since, now));
+    let was_missed = due_since.is_some_and(|since| since + MISSED_AFTER <= now);
     let is_busy = is_in_progress(draft, slots);
 
     let service = &mut draft.service;
     match due {
         Some(schedule) if schedule.queues && service.queued_runs < MAX_QUEUED_RUNS => {
             service.queued_runs += 1;
+        }
+        // After an outage, the node may have yet to report that the last run has ended long ago.
+        Some(schedule) if is_busy && was_missed && !schedule.skips_missed => {
+            service.queued_runs = service.queued_runs.max(1);
         }
         Some(_) if is_busy => service.overdue_run = service.job_iteration,
         _ => {}

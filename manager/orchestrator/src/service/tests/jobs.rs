@@ -266,6 +266,24 @@ fn missed_runs_are_made_up_for_once() {
     assert_eq!(run_of(&world, &id), 1);
 }
 
+#[test]
+fn a_missed_run_is_made_up_for_when_the_end_of_the_last_one_is_reported_late() {
+    let mut world = World::new(1);
+    let id = world.up(triggered("v1", &[at("0 * * * *")]));
+    world.pass(Duration::from_mins(45));
+    let [task] = in_state(&world, &id, TaskState::Running)
+        .try_into()
+        .unwrap();
+
+    world.now += Duration::from_hours(10);
+    world.run();
+    assert_eq!(run_of(&world, &id), 1);
+
+    world.report(&task.id, TaskState::Complete);
+    world.run();
+    assert_eq!(run_of(&world, &id), 2);
+}
+
 fn triggered(image: &str, schedules: &[JobSchedule]) -> ServiceSpec {
     ServiceSpec {
         triggers: Some(Triggers {
