@@ -48,15 +48,15 @@ pub(crate) fn resolve(root: &mut Map, environment: &Environment, notes: &Notes) 
             continue;
         }
         dependencies(service);
-        bridge_mode(service, notes);
+        bridge_mode(service, &path, notes);
         if add_default_network(service, at) {
             default = default.or(Some(at));
         }
 
         // A hook that names no network has those of its service.
-        for hook in hooks(service) {
+        for (index, hook) in hooks(service).enumerate() {
             if hook.given("networks").is_some() || hook.given("network_mode").is_some() {
-                bridge_mode(hook, notes);
+                bridge_mode(hook, &path.key("pre_start").index(index), notes);
                 if add_default_network(hook, at) {
                     default = default.or(Some(at));
                 }
@@ -394,9 +394,15 @@ fn dependencies(service: &mut Map) {
 }
 
 /// A cluster has no default bridge, so the stack's default network takes its place.
-fn bridge_mode(service: &mut Map, notes: &Notes) {
+fn bridge_mode(service: &mut Map, path: &Path, notes: &Notes) {
     let mode = service.given("network_mode").and_then(Node::as_text);
-    if mode == Some("default") || (mode == Some("bridge") && !notes.on_host) {
+    let leaves_bridge = mode == Some("bridge") && !notes.on_host;
+    if leaves_bridge && let Some(links) = service.given("external_links") {
+        let message = "a stack is not on the default bridge of the host, so these names don't resolve; connect the containers and the service to an `external` network";
+        notes.warn(links.at, &path.key("external_links"), message);
+    }
+
+    if mode == Some("default") || leaves_bridge {
         service.remove("network_mode");
     }
 }

@@ -64,6 +64,14 @@ healthcheck: {test: [CMD-SHELL, pg_isready, -U, app]}";
 }
 
 #[test]
+fn links_over_the_default_bridge_are_warned_about() {
+    let (_, warnings) =
+        deploy("services: {web: {image: web, network_mode: bridge, external_links: [db]}}");
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert!(warnings[0].contains("don't resolve"), "{warnings:?}");
+}
+
+#[test]
 fn only_deploying_needs_the_file_of_a_secret() {
     let deployed =
         request("services: {web: {image: web, secrets: [key]}}\nsecrets: {key: {file: key}}");
