@@ -54,6 +54,7 @@ fn only_its_triggers_start_a_job() {
     let stack = format!(
         "minictl up -d; {by_hand}
         prints 'nothing to change' minictl up -d; prints '(manual)' minictl service ls
+        refuses 'by its triggers' minictl compose restart tick; refuses 'compose run' minictl compose start migrate
         prints 'compose -p shop stop web' with_stderr minictl stop shop-web-1; minictl compose stop
         said=$(with_stderr minictl compose start); [[ $said == *web*Started* && $said == *tick*Scheduled* && $said != *migrate* ]]
         for second in $(seq 90); do minictl compose exec web test -e /runs/tick && exit; sleep 1; done; false"

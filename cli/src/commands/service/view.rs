@@ -124,6 +124,7 @@ pub(crate) fn replicas(view: &ServiceView, service: &Service) -> String {
             let left = due_at - Timestamp::from(SystemTime::now());
             vec![format!("next run in {}", rough(left))]
         }
+        _ if !service.spec.schedules().is_empty() => vec!["no next run".to_owned()],
         _ if service.spec.triggers.is_some() => vec!["manual".to_owned()],
         Some(ServiceMode::ReplicatedJob(job)) => vec![completed(job.completions)],
         Some(ServiceMode::GlobalJob(_)) => vec![completed(view.wanted)],

@@ -46,6 +46,11 @@ pub enum OperationError {
     /// An update would take a frozen task for one that works.
     #[error("service `{0}` is being updated, so it can't be paused; wait for that, or stop it")]
     Updating(String),
+    /// A restart would run a job that none of its triggers has started.
+    #[error(
+        "job `{0}` only runs by its triggers, so it can't be restarted; if they allow it, use `minictl compose run`"
+    )]
+    Triggered(String),
 }
 
 /// Returns the changes for an operation on services of one stack. A service that is already in the
@@ -69,6 +74,9 @@ pub fn operate(
             Operation::Unpause if known.is_stopped() => {}
             Operation::Unpause => resume(&mut service),
             Operation::RemoveContainers => remove_containers(view, &mut service, now),
+            Operation::Restart { .. } if known.spec.is_triggered() => {
+                return Err(OperationError::Triggered(known.spec.name.clone()));
+            }
             Operation::Restart {
                 timeout_ms,
                 with_dependents,

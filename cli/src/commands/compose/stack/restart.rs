@@ -5,7 +5,8 @@ use model::SuspensionKind;
 
 use super::deployed::Stack;
 use super::operation::services_of;
-use super::start::{Until, start_all, start_dependencies};
+use super::start::{Until, check_dependencies, start_all, start_dependencies};
+use super::stop::carry_out;
 use crate::arguments::compose::lifecycle::{RestartArgs, ScaleArgs};
 use crate::commands::compose::source::ProjectSource;
 use crate::commands::service::requests::{ChangedService, WaitArgs};
@@ -24,6 +25,7 @@ pub(super) fn restart(args: RestartArgs, stack: &Stack, source: &ProjectSource) 
         service.suspended() != Some(SuspensionKind::Removed)
             && (!service.spec.is_job() || !names.is_empty())
     });
+    check_dependencies(stack, &services)?;
 
     let verb = if no_deps {
         Verb::RestartAlone
@@ -59,7 +61,11 @@ pub(super) fn scale(args: ScaleArgs, stack: &Stack, source: &ProjectSource) -> O
     }
     let code = scale_all(&stack.client, &targets, WaitArgs::default())?;
 
-    // A new number has started its service; the old one has not.
+    // A new number has resumed its service; the old one has not.
+    let mut paused = services.clone();
+    paused.retain(|service| service.suspended() == Some(SuspensionKind::Paused));
+    let code = code.max(carry_out(stack, &paused, Verb::Unpause, None)?);
+
     services.retain(|service| service.is_stopped());
     start_all(stack, &services, Until::Started, None)?;
     Ok(code)

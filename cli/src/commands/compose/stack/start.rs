@@ -27,14 +27,24 @@ pub(super) fn start(args: StartArgs, stack: &Stack, source: &ProjectSource) -> O
     let StartArgs {
         wait,
         wait_timeout,
-        services,
+        services: names,
     } = args;
-    let mut services = stack.selected(&source.selection(&services)?)?;
+    let mut services = stack.selected(&source.selection(&names)?)?;
     services.retain(|service| !is_removed(service));
     if services.is_empty() {
         return Err(Failure::new(
             "there is no container to start; run `minictl up -d`",
         ));
+    }
+
+    let is_manual = |job: &&&Service| job.spec.is_triggered() && job.spec.schedules().is_empty();
+    if !names.is_empty()
+        && let Some(job) = services.iter().find(is_manual)
+    {
+        let name = stack.short_name(&job.spec.name);
+        return Err(Failure::new(format!(
+            "job {name} has no schedule to start; `minictl compose run {name}` runs it"
+        )));
     }
 
     let services = with_needed(stack, services)?;
@@ -48,6 +58,25 @@ pub(super) fn start_dependencies(stack: &Stack, services: &[&Service]) -> Result
     let mut needed = with_needed(stack, services.to_vec())?;
     needed.retain(|other| other.is_stopped() && services.iter().all(|one| one.id != other.id));
     start_all(stack, &needed, Until::Ready, None)
+}
+
+/// Fails if one of the services needs another one that has failed for good, such as its hook. Its
+/// new tasks would wait for that until their deadline.
+pub(super) fn check_dependencies(stack: &Stack, services: &[&Service]) -> Result<(), Failure> {
+    let others = stack.view.iter().flat_map(services_of);
+    for (status, other) in others.filter(|(_, other)| services.iter().all(|one| one.id != other.id))
+    {
+        let mut reasons = status.reasons.iter();
+        if let Some(reason) = reasons.find(|reason| reason.kind() == ReasonKind::GivenUp)
+            && let Some(service) = services.iter().find(|service| requires(service, other))
+        {
+            return Err(Failure::new(format!(
+                "service {} needs {}: {}; fix that, and run `minictl up -d`",
+                service.spec.name, other.spec.name, reason.detail
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Adds the services that these depend on. Fails if a required one has no containers.
