@@ -44,6 +44,9 @@ services:
   reader:
     <<: *idle
     volumes_from: ['app:ro']
+  other:
+    <<: *idle
+    profiles: [other]
 volumes: {data: }";
 
 #[test]
@@ -60,7 +63,7 @@ fn a_pair_with_one_network_survives_an_update_a_failed_update_a_crash_and_a_drai
             "$@"
             is_newer() {{ [ "$(starts)" -gt $before ]; }}
             eventually is_newer
-            [ $(node_of | wc -l) = 1 ]
+            [ $(node_of vpn app reader | wc -l) = 1 ]
         }}
 
         minictl up -d
@@ -83,7 +86,13 @@ fn a_pair_with_one_network_survives_an_update_a_failed_update_a_crash_and_a_drai
         comes_back crash
         stop_and_start() {{ minictl compose stop "$@"; minictl compose start; }}
         comes_back stop_and_start
-        comes_back stop_and_start vpn
+        stop_the_owner() {{
+            minictl compose stop vpn
+            why() {{ minictl why shop_reader || true; }}
+            eventually prints 'stopped with shop_vpn' why
+            minictl up -d other; minictl compose start vpn
+        }}
+        comes_back stop_the_owner
         comes_back minictl compose restart vpn
 
         old=$(node_of app)
@@ -143,6 +152,15 @@ fn hooks_run_alike_in_a_project_and_in_a_stack() {
         minictl down -v";
     with_file(&cluster, HOOKS, &format!("LOCAL=--local {steps}"));
     with_file(&cluster, HOOKS, &format!("LOCAL= {steps}"));
+
+    let first_hook_fails = "
+        export ADMIN=key
+        code 1 env HOOK=false minictl up -d
+        refuses 'needs shop_web-pre-start-2' minictl compose restart web
+        minictl up -d
+        minictl compose pause; minictl compose scale web=1; on web true
+        minictl down -v";
+    with_file(&cluster, HOOKS, first_hook_fails);
 }
 
 const NAMES: &str = "

@@ -17,11 +17,13 @@ use crate::{data, restart, rollout, stability};
 
 mod release;
 mod suspension;
+mod task;
 #[cfg(test)]
 mod tests;
 
-/// A pull that takes longer than this is named.
-const SLOW_PULL: Duration = Duration::from_secs(20);
+pub use suspension::stopped_owner;
+use task::slow_pull;
+pub use task::{has_lasted, waiting};
 
 /// How far a service has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -162,6 +164,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
         status.reasons.insert(0, ReasonKind::LastRun.with(why));
     }
     release::explain(view, service, &mut status);
+    suspension::explain_with_owner(view, service, &mut status);
     suspension::explain(view, service, &mut status);
 
     if !status.converged {
@@ -234,45 +237,6 @@ fn data_waits(
         .flatten();
     let of_service = data::global_restore_wait(view, service).or(of_job);
     tasks.iter().filter_map(waits).chain(of_service).collect()
-}
-
-/// What a task waits for, if it does.
-pub fn waiting(view: &View, task: &Task, now: Timestamp) -> Option<Reason> {
-    let detail = if let Some(wait) = data::wait_of(view, task) {
-        wait.reason
-    } else if !task.is_wanted() || task.is_live() {
-        return None;
-    } else if let Some(start) = task.delayed_until(now) {
-        // Rounded up, so that it never shows zero.
-        let left = start - now + Duration::from_millis(999);
-        format!("starts in {}", clock(left))
-    } else if task.status.state() <= TaskState::Pending && data::is_relocated(view, task) {
-        return Some(ReasonKind::Progress.with(&task.status.message));
-    } else if task.status.state() <= TaskState::Pending {
-        task.status.message.clone()
-    } else if let Some(pull) = slow_pull(view, task, now) {
-        pull
-    } else {
-        return Some(gate_reason(gate_wait(view, task)?, now));
-    };
-    (!detail.is_empty()).then(|| Obstacle.with(detail))
-}
-
-/// The explanation for a task that has been preparing for long.
-fn slow_pull(view: &View, task: &Task, now: Timestamp) -> Option<String> {
-    if task.status.state() != TaskState::Preparing || now - task.meta.updated_at < SLOW_PULL {
-        return None;
-    }
-    let image = &view
-        .revision(&task.service_id, task.revision)?
-        .task
-        .container
-        .image;
-    let node = &view.nodes().get(&task.node_id)?.description.hostname;
-    Some(format!(
-        "{node} is still pulling {}: the image is large, its registry is slow, or another pull has one of its layers",
-        image.split('@').next()?
-    ))
 }
 
 /// The wait of the gate that holds a task back, if there is one.

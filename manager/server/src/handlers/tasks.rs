@@ -122,6 +122,7 @@ fn show(view: &View, task: &Task, now: Timestamp) -> TaskView {
             |node| node.description.hostname.clone(),
         ),
         waiting: status::waiting(view, task, now),
+        has_lasted: status::has_lasted(view, task, now),
         advice: data::wait_of(view, task)
             .map(|wait| wait.advice)
             .unwrap_or_default(),

@@ -37,6 +37,16 @@ pub(super) fn check(
         problems.push(entry(Kind::Stopped, &cause));
         return problems;
     }
+    if shown.converged
+        && let Some(owner) = status::stopped_owner(view, service)
+    {
+        let cause = format!(
+            "it is stopped with {}; `minictl compose start` in its folder lets both run",
+            owner.spec.name
+        );
+        problems.push(entry(Kind::Stopped, &cause));
+        return problems;
+    }
 
     // A deployment has failed if it was rolled back, or if a node can't publish it. The tasks may
     // be well all the same, so they are judged without either.
