@@ -48,8 +48,7 @@ const NO_IPV6: &str = "this host has no IPv6 (net.ipv6.conf.all.disable_ipv6): t
 /// How many withdrawn backends are remembered. The managers learn of a death long before it drops
 /// out.
 const WITHDRAWN: usize = 1000;
-/// How long other hosts may still send to a dead backend after the managers know of its death. Its
-/// address is not reused for longer.
+/// How long other hosts may still send to a dead backend after the managers know of its death.
 const UNTIL_ALL_KNOW: Duration = Duration::from_secs(20);
 
 impl Dataplane {
@@ -120,8 +119,9 @@ impl Dataplane {
         let is_first = self.programmed.is_none();
         let known_dead = self.note_known_deaths(fabric);
         self.fabric = Some(fabric.clone());
+        let in_use = in_use(&left);
         self.balance(left)?;
-        flows::forget_ended(&known_dead)?;
+        flows::forget_ended(&(&known_dead - &in_use))?;
         self.end_expired_flows()?;
         self.store_snapshot()?;
         if is_first {
@@ -268,9 +268,11 @@ impl Dataplane {
 
     /// Deletes the flows of departed backends whose time is over.
     fn end_expired_flows(&mut self) -> Result<()> {
-        let are = self.programmed.as_ref().map(addresses).unwrap_or_default();
+        let in_use = self.programmed.as_ref().map(in_use).unwrap_or_default();
         let now = Instant::now();
-        let expired = self.departed.take_expired(&are, now, departed::find_alive);
+        let expired = self
+            .departed
+            .take_expired(&in_use, now, departed::find_alive);
         flows::forget_ended(&expired.ended)?;
         flows::forget_dead(&expired.dead)
     }
@@ -284,9 +286,9 @@ impl Dataplane {
             .map(|(address, _)| *address)
             .chain(dead)
             .collect();
-        for address in addresses(fabric) {
-            departed.remove(&address);
-        }
+        let in_use = in_use(fabric);
+        departed.retain(|address| !in_use.contains(address));
+
         // The IPv6 addresses are derived from these.
         let departed = departed.into_iter().filter_map(|address| match address {
             IpAddr::V4(address) => Some(address),
@@ -294,7 +296,10 @@ impl Dataplane {
         });
         let mut departed: BTreeSet<Ipv4Addr> = departed.collect();
         let mut fabric = fabric.clone();
-        departed.extend(self.outages.restore_backends(&mut fabric, Instant::now()));
+        departed.extend(
+            self.outages
+                .restore_backends(&mut fabric, &in_use, Instant::now()),
+        );
         let fabric = routed(&fabric, &self.refused);
         DesiredTables {
             ip: table::of(&fabric, &departed),
@@ -399,6 +404,17 @@ fn hosts(fabric: &Fabric) -> BTreeMap<IpAddr, &Host> {
 fn addresses(fabric: &Fabric) -> BTreeSet<IpAddr> {
     let backends = fabric.services.values().flat_map(|s| s.backends.values());
     backends.flat_map(|b| addresses_of(fabric, b)).collect()
+}
+
+/// The addresses of all backends, including those that are starting. A host that runs short of
+/// addresses reuses them at once, so these may have been a dead backend's a moment ago.
+fn in_use(fabric: &Fabric) -> BTreeSet<IpAddr> {
+    fabric
+        .services
+        .values()
+        .flat_map(|service| service.backends.values().chain(service.starting.values()))
+        .flat_map(|backend| addresses_of(fabric, backend))
+        .collect()
 }
 
 /// The IPv4 and IPv6 addresses of a backend.

@@ -3,7 +3,7 @@
 //! next backend answers. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
 use crate::model::{Backend, Fabric};
@@ -46,9 +46,16 @@ impl Outages {
         }
     }
 
-    /// Gives those services their last backends back. Returns the addresses of these: packets to
-    /// them are to be dropped.
-    pub(crate) fn restore_backends(&self, fabric: &mut Fabric, now: Instant) -> BTreeSet<Ipv4Addr> {
+    /// Gives those services their last backends back, unless another backend has got one of their
+    /// addresses. Returns the addresses of these: packets to them are to be dropped.
+    pub(crate) fn restore_backends(
+        &self,
+        fabric: &mut Fabric,
+        in_use: &BTreeSet<IpAddr>,
+        now: Instant,
+    ) -> BTreeSet<Ipv4Addr> {
+        let is_reused = |address: &Ipv4Addr| in_use.contains(&IpAddr::V4(*address));
+
         let mut addresses = BTreeSet::new();
         for (id, outage) in self
             .by_service
@@ -58,7 +65,11 @@ impl Outages {
             let service = fabric.services.get_mut(id);
             if let Some(service) = service.filter(|service| service.backends.is_empty()) {
                 service.backends.clone_from(&outage.last_backends);
-                let last = outage.last_backends.values();
+                service
+                    .backends
+                    .retain(|_, backend| !backend.addresses.values().any(is_reused));
+
+                let last = service.backends.values();
                 addresses.extend(last.flat_map(|backend| backend.addresses.values()));
             }
         }
@@ -93,7 +104,7 @@ mod tests {
                 before = next;
             }
             let now = start + Duration::from_secs(after);
-            let found = outages.restore_backends(&mut before, now);
+            let found = outages.restore_backends(&mut before, &BTreeSet::new(), now);
             let found: Vec<String> = found.iter().map(ToString::to_string).collect();
             assert_eq!(found, expected, "{changes:?} {after}");
             let addresses = before.services.values().flat_map(|s| s.backends.values());

@@ -4,6 +4,7 @@
 mod changes;
 mod ipv6;
 mod reach;
+mod reuse;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
