@@ -97,7 +97,7 @@ fn tasks_of_a_drained_node_are_replaced_before_they_end() {
 
 #[testkit::settings(tier = ci)]
 #[test]
-fn a_drain_succeeds_only_when_the_successors_run() {
+fn a_drain_succeeds_only_when_the_successors_have_lasted() {
     let Some(cluster) = cluster(1, 1) else {
         return;
     };
@@ -132,6 +132,32 @@ fn a_drain_succeeds_only_when_the_successors_run() {
 
     start_on_node2("web", "start-first");
     cluster.host().sh(&format!("touch {shared}/broken")).ok();
+    let drained = on("node drain node2").code(1);
+    let expected = "web.1 stays on node2: it failed on node1";
+    assert!(drained.stderr.contains(expected), "{drained}");
+    assert_eq!(containers(&cluster, "node2"), ["web.1"]);
+}
+
+#[testkit::settings(tier = ci)]
+#[test]
+fn a_drain_keeps_a_task_whose_successor_runs_only_for_a_moment() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    let on = |words: &str| cluster.on("node1", words);
+    let script = "test $NODE = node2 || { sleep 1; exit 3; }; exec httpd -f";
+    let flags = "--detach --update-monitor 1m --env NODE={{.Node.Hostname}}";
+    on("node update --availability pause node1").ok();
+    create(
+        &cluster,
+        "web",
+        flags,
+        &["--init", BUSYBOX, "sh", "-c", script],
+    )
+    .ok();
+    wait_for_spread(&cluster, "web", "node2=1");
+    on("node update --availability active node1").ok();
+
     let drained = on("node drain node2").code(1);
     let expected = "web.1 stays on node2: it failed on node1";
     assert!(drained.stderr.contains(expected), "{drained}");

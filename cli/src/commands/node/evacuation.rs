@@ -29,8 +29,10 @@ type Slot = (String, u64);
 /// What becomes of the task of a slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SlotState {
-    /// It runs on another node, or isn't needed any more.
+    /// Its successor has lasted on another node, or it isn't needed any more.
     Moved,
+    /// Its successor runs, but has not lasted yet.
+    Monitored,
     /// It has not ended yet, or its successor is still starting.
     Moving,
     /// It keeps running on the node, for this reason.
@@ -153,7 +155,7 @@ pub(super) fn move_volumes(client: &Client, node: &Node) -> Result<(), Failure> 
 }
 
 /// Warns about tasks that can't leave the node. With `wait`, returns when the node is empty and
-/// its tasks run elsewhere, or when it is clear that this won't happen.
+/// its tasks have lasted elsewhere, or when it is clear that this won't happen.
 pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait: bool) -> Outcome {
     if slots.is_empty() {
         return Ok(0);
@@ -179,14 +181,17 @@ pub(super) fn follow(client: &Client, node: &Node, slots: &BTreeSet<Slot>, wait:
                     format!("{task} has stopped and no other node can run it: {why}")
                 }
                 // A successor often waits for a moment, as for a dependency that moves too.
-                SlotState::Moved | SlotState::Moving | SlotState::NotRunning(_) => continue,
+                SlotState::NotRunning(_) => continue,
+                SlotState::Moved | SlotState::Monitored | SlotState::Moving => continue,
             };
             if warned.insert(task.clone(), line.clone()).as_ref() != Some(&line) {
                 warn(&line);
                 changed = Instant::now();
             }
         }
-        let moving = states.values().any(|state| *state == SlotState::Moving);
+        let moving = states
+            .values()
+            .any(|state| *state == SlotState::Moving || (wait && *state == SlotState::Monitored));
         if moving {
             changed = Instant::now();
         }
@@ -218,7 +223,7 @@ fn problem(node: &str, states: &BTreeMap<String, SlotState>) -> Option<String> {
             SlotState::NotRunning(why) => not_running.push(format!(
                 "{task} doesn't run ({why}); see `minictl why {task}`"
             )),
-            SlotState::Moved | SlotState::Moving => {}
+            SlotState::Moved | SlotState::Monitored | SlotState::Moving => {}
         }
     }
 
@@ -300,16 +305,20 @@ fn slot_state(node_id: &str, tasks: &[(&TaskView, &Task)]) -> SlotState {
         .filter(|(_, task)| task.is_wanted() || Some(task.meta.created_at) > arrived_at)
         .collect();
 
-    let has_moved = successors.iter().any(|(_, task)| {
-        matches!(
-            task.status.state(),
-            TaskState::Running | TaskState::Complete
-        )
-    });
-    let failure = successors
+    let has_moved = successors.iter().any(|(view, _)| view.has_lasted);
+    let failures: Vec<String> = successors
         .iter()
-        .find(|(_, task)| matches!(task.status.state(), TaskState::Failed | TaskState::Rejected))
-        .map(|(view, task)| format!("it failed on {}: {}", view.node_name, task.status.error));
+        .filter_map(|(view, task)| failure(view, task))
+        .collect();
+    let is_running = successors
+        .iter()
+        .any(|(_, task)| task.status.state() == TaskState::Running);
+    // One failure is normal, as while a dependency moves too. A crash loop is not waited for.
+    if is_running && !has_moved && failures.len() <= 1 {
+        return SlotState::Monitored;
+    }
+
+    let failure = failures.into_iter().next();
     let successor = successors.iter().find(|(_, task)| task.is_wanted());
     let is_placed = successor.is_some_and(|(_, task)| task.status.state() >= TaskState::Assigned);
     let obstacle = successor
@@ -320,6 +329,10 @@ fn slot_state(node_id: &str, tasks: &[(&TaskView, &Task)]) -> SlotState {
         let why = failure.or(obstacle.filter(|_| !is_placed));
         return match why {
             Some(why) if task.is_wanted() && !has_moved => SlotState::Stuck(why),
+            // The managers keep a task whose successor has finished before it could take over.
+            _ if task.is_wanted() && has_moved && successor.is_none() => {
+                SlotState::Stuck("its successor has finished, but it still runs".to_owned())
+            }
             _ => SlotState::Moving,
         };
     }
@@ -331,6 +344,18 @@ fn slot_state(node_id: &str, tasks: &[(&TaskView, &Task)]) -> SlotState {
         (None, Some(why)) => SlotState::Unplaced(why),
         (None, None) if successor.is_some() => SlotState::Moving,
         (None, None) => SlotState::Moved,
+    }
+}
+
+/// Why a successor has ended, if it should not have.
+fn failure(view: &TaskView, task: &Task) -> Option<String> {
+    let node = &view.node_name;
+    match task.status.state() {
+        TaskState::Failed | TaskState::Rejected => {
+            Some(format!("it failed on {node}: {}", task.status.error))
+        }
+        TaskState::Complete if !view.has_lasted => Some(format!("it exited with 0 on {node}")),
+        _ => None,
     }
 }
 
@@ -360,6 +385,7 @@ mod tests {
         TaskView {
             task: Some(task),
             name: "db.1".to_owned(),
+            has_lasted: state == TaskState::Running,
             waiting: (!waiting.is_empty()).then(|| model::ReasonKind::Obstacle.with(waiting)),
             ..TaskView::default()
         }
@@ -399,8 +425,8 @@ mod tests {
     }
 
     #[test]
-    fn a_task_has_moved_only_when_its_successor_runs() {
-        use TaskState::{Failed, Preparing, Ready, Running, Shutdown, Starting};
+    fn a_task_has_moved_only_when_its_successor_has_lasted() {
+        use TaskState::{Complete, Failed, Preparing, Ready, Running, Shutdown, Starting};
         let created = |mut view: TaskView, second| {
             view.task.as_mut().unwrap().meta.created_at =
                 model::Timestamp::default() + Duration::from_secs(second);
@@ -415,9 +441,28 @@ mod tests {
         let stays = || created(view("n", Running, Running, ""), 2);
         let ended = || created(view("n", Shutdown, Shutdown, ""), 2);
         let next = |state| view("m", state, Running, "");
+        let young = || TaskView {
+            has_lasted: false,
+            ..next(Running)
+        };
+        let exited = || TaskView {
+            node_name: "m".to_owned(),
+            ..created(next(Complete), 3)
+        };
         let why = || "it failed on m: exit 1".to_owned();
 
         let table = [
+            (vec![stays(), young()], SlotState::Monitored),
+            (vec![ended(), young()], SlotState::Monitored),
+            (vec![ended(), failed(3), young()], SlotState::Monitored),
+            (
+                vec![ended(), failed(3), failed(4), young()],
+                SlotState::NotRunning(why()),
+            ),
+            (
+                vec![stays(), exited()],
+                SlotState::Stuck("it exited with 0 on m".to_owned()),
+            ),
             (vec![ended(), next(Preparing)], SlotState::Moving),
             (vec![ended(), next(Starting)], SlotState::Moving),
             (vec![ended(), failed(1), next(Starting)], SlotState::Moving),

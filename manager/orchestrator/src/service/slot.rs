@@ -4,9 +4,10 @@
 //! Invariants: a task only starts when no other task of the slot may be running, except the one
 //! that it replaces start-first, and those that finish in the background. Of two tasks that serve,
 //! one is stopped only after every node knows the other one, and a task of the new revision is
-//! proven. If a task's node is no longer suitable, the task stays until there is another node. If
-//! its node is leaving the cluster, it is stopped first, and its successor starts afterwards. If
-//! its node is down and has its data, the task is left alone until the node returns.
+//! proven, or the successor of a move has lasted. If a task's node is no longer suitable, the task
+//! stays until there is another node. If its node is leaving the cluster, it is stopped first, and
+//! its successor starts afterwards. If its node is down and has its data, the task is left alone
+//! until the node returns.
 
 use model::{Node, SnapshotStage, Task, TaskState};
 use spec::Timestamp;
@@ -366,6 +367,13 @@ fn take_over<'a>(
     if rules.awaits_proof(older, newest) && serving && overlap && is_active(draft, rules, older) {
         return false;
     }
+    if serving
+        && overlap
+        && let Some(at) = move_lasts_at(draft, rules, older, newest)
+    {
+        draft.recheck_at(at);
+        return false;
+    }
     let first = stops_first(rules, older, newest);
     let can_follow = if rules.takes_turns(older.revision, newest.revision) {
         newest.status.state() >= TaskState::Ready && !newest.is_delayed(draft.now)
@@ -394,6 +402,23 @@ fn take_over<'a>(
         return true;
     }
     release(draft, rules, slot, newest, (!first).then_some(older))
+}
+
+/// Returns until when a task that moves stays beside its successor, which may yet fail on its node.
+/// `None` if the successor has lasted, or if the older task has to stop in any case.
+fn move_lasts_at(
+    draft: &Draft<'_, '_>,
+    rules: &Rules<'_>,
+    older: &Task,
+    newest: &Task,
+) -> Option<Timestamp> {
+    let node = draft.view.nodes().get(&older.node_id)?;
+    let can_wait = serves(draft.view, older) && node.status.shutdown.is_none();
+    if newest.revision != older.revision || !can_wait {
+        return None;
+    }
+
+    rules.lasts_at(newest)
 }
 
 /// Whether the old task stops before the new one starts, because they can't run together or there

@@ -7,6 +7,7 @@ use model::{
 };
 
 use super::world::{World, web};
+use crate::rollout::DEFAULT_MONITOR;
 use crate::service::draft::ORPHAN_AFTER;
 
 fn on(world: &World, id: &str, node: &str) -> Vec<Task> {
@@ -32,6 +33,8 @@ fn a_drained_node_is_left_when_others_have_taken_over() {
         [format!("{slot} running"), format!("{slot} assigned")]
     );
     world.run();
+    assert_eq!(world.running(&id, 1), 3);
+    world.pass(DEFAULT_MONITOR);
     assert_eq!(world.running(&id, 1), 2);
     let [left] = on(&world, &id, "n1").try_into().expect("its old task");
     assert_eq!(
@@ -51,6 +54,7 @@ fn a_drained_node_is_not_left_for_nowhere() {
     assert_eq!(world.meant(&id), ["1.1 running", "1.1 pending"]);
     world.join("n2");
     world.run();
+    world.pass(DEFAULT_MONITOR);
     assert_eq!(world.meant(&id), ["1.1 running"]);
     assert_eq!(on(&world, &id, "n2").len(), 1);
 }
@@ -106,6 +110,7 @@ fn a_node_that_is_full_takes_nothing_from_a_drained_one() {
     assert_eq!(world.running(&id, 1), 2);
     world.join("n3");
     world.run();
+    world.pass(DEFAULT_MONITOR);
     assert_eq!((world.running(&id, 1), world.meant(&id).len()), (2, 2));
     assert_eq!(on(&world, &id, "n3").len(), 1);
 }
@@ -151,6 +156,7 @@ fn a_node_that_is_drained_while_its_task_takes_over() {
     let second = world.tasks(&id).last().expect("a task").node_id.clone();
     world.available(&second, Availability::Drain);
     world.run();
+    world.pass(DEFAULT_MONITOR);
     assert_eq!(world.meant(&id), ["1.1 running"]);
     let third = world.tasks(&id).last().expect("a task").node_id.clone();
     assert!(third != first && third != second);
@@ -283,6 +289,7 @@ fn a_label_that_is_taken_away_moves_what_asked_for_it() {
     label(&mut world, "n2", "ssd");
     label(&mut world, "n1", "hdd");
     world.run();
+    world.pass(DEFAULT_MONITOR);
     assert_eq!(world.meant(&id), ["1.1 running"]);
     assert_eq!(world.tasks(&id).last().expect("a task").node_id, "n2");
 }

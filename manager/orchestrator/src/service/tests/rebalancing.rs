@@ -57,7 +57,8 @@ fn tasks_are_moved_until_nodes_differ_by_one_at_most() {
         }
         for _ in 0..2 * replicas {
             world.pass(MINUTE);
-            assert_eq!(world.running(&id, 1) as u64, replicas);
+            // One task may stay beside its successor until that has lasted.
+            assert!((replicas..=replicas + 1).contains(&(world.running(&id, 1) as u64)));
         }
         let mut after: Vec<_> = counts(&world, &id)
             .into_iter()
@@ -150,6 +151,7 @@ fn the_new_task_runs_before_the_old_one_ends_where_both_may() {
         };
         assert_eq!(told, expected);
         world.run();
+        world.pass(crate::rollout::DEFAULT_MONITOR);
         assert_eq!(
             counts(&world, &id),
             [("n1".to_owned(), 1), ("n2".to_owned(), 1)]
