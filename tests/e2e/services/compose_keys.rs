@@ -173,6 +173,7 @@ services:
   db:
     <<: *idle
     container_name: database
+    ports: ['5432:80']
     networks: {default: {use_service_name_alias: false}}
   setup:
     <<: *idle
@@ -196,6 +197,7 @@ fn up_gives_containers_the_names_labels_and_restarts_of_compose() {
         is 2 label shop-web-2 com.docker.compose.container-number
         is $PWD label shop-web-2 com.docker.compose.project.working_dir
         is '' label shop-web-2 com.docker.swarm.task.id
+        is 0.0.0.0:5432 eval 'minictl port database 80 | head -n 1'
         on db 'ping -c1 shop-web-2'
         on web 'ping -c1 database'
         refuses 'bad address' on web 'ping -c1 db'

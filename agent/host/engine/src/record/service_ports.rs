@@ -43,9 +43,14 @@ pub(crate) fn write(layout: &Layout, ports: &BTreeMap<String, Vec<PortMapping>>)
 
 /// Returns the ports of a task's service. As in Swarm, a task without Compose's labels has none.
 pub(super) fn read(layout: &Layout, record: &Record) -> Result<Vec<PortMapping>> {
-    let labels = &record.spec.container.labels;
-    let is_shown = record.spec.of_cluster && labels.contains_key(COMPOSE_PROJECT_LABEL);
-    let Some(service_id) = labels.get(SERVICE_ID_LABEL).filter(|_| is_shown) else {
+    let spec = &record.spec;
+    let is_shown = spec.of_cluster && spec.shown_labels.contains_key(COMPOSE_PROJECT_LABEL);
+    let Some(service_id) = spec
+        .container
+        .labels
+        .get(SERVICE_ID_LABEL)
+        .filter(|_| is_shown)
+    else {
         return Ok(Vec::new());
     };
 
