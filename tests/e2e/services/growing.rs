@@ -144,7 +144,7 @@ fn a_move_that_was_killed_is_undone_or_completed() {
         interrupt second
         minictl service exec shop_db rm /named/slow
         minictl compose adopt --apply
-        prints 'project first second project cache=2' rows; prints shop_db.1 minictl ps -a; [ $(minictl ps -aq | wc -l) = 1 ]"#
+        prints 'project first second project cache=2' rows; prints cluster.local/shop-db minictl ps -a; [ $(minictl ps -aq | wc -l) = 1 ]"#
     );
     in_shop(&cluster, "node1", &script);
 }
