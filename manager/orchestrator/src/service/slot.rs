@@ -371,8 +371,9 @@ fn take_over<'a>(
         && overlap
         && let Some(at) = move_lasts_at(draft, rules, older, newest)
     {
+        // The slot counts as changing, or a rollout would stop a successor that gets requests.
         draft.recheck_at(at);
-        return false;
+        return true;
     }
     let first = stops_first(rules, older, newest);
     let can_follow = if rules.takes_turns(older.revision, newest.revision) {

@@ -178,6 +178,15 @@ proptest! {
 }
 
 #[test]
+fn an_update_waits_for_a_move_whose_successor_has_yet_to_last() {
+    use Event::{Drain, Pass, Scale, Update};
+    let web = published(probed(replicated("web", "web:1", 4)), 8080);
+    let web = updated(where_(web, "node.labels.web == yes"), UpdateOrder::Auto, 1);
+    let events = [Scale(5), Update(2), Drain(0), Pass(1)];
+    live(web, 3_112_680_503_882_872_857, 435, &events);
+}
+
+#[test]
 fn a_draining_task_whose_node_becomes_unsuitable_is_not_stopped_early() {
     use Event::{Force, Label, Pass, Scale, StopProgramming};
     // The first node keeps the old tasks beside the new ones. The second one never learns that both
