@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
+use crate::http::Page;
 use crate::{Cluster, EndpointMode, Node, PortSpec};
 
 /// A node, to others.
@@ -127,6 +128,42 @@ pub struct ServiceEndpoints {
     /// virtual addresses wait meanwhile.
     #[prost(bool, tag = "14")]
     pub awaits_successor: bool,
+    /// The side of a release that is not current.
+    #[prost(message, optional, tag = "15")]
+    pub standby: Option<StandbySide>,
+    /// The front page before a release. A new task gets no visitors while its own is worse.
+    #[prost(message, optional, tag = "16")]
+    pub expected_page: Option<Page>,
+}
+
+/// A service on the side of a release that is not current: the new version before the switch, and
+/// the old one after it. Its site is probed, but gets no visitors.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct StandbySide {
+    /// The IDs of the revisions whose tasks reach this side at the service's virtual addresses.
+    /// There are none if both sides call the same tasks.
+    #[prost(string, repeated, tag = "1")]
+    pub callers: Vec<String>,
+    /// Its tasks that are ready, sorted by task ID.
+    #[prost(message, repeated, tag = "2")]
+    pub endpoints: Vec<Endpoint>,
+    /// Its tasks that run but are not ready yet, sorted by task ID.
+    #[prost(message, repeated, tag = "3")]
+    pub starting: Vec<Endpoint>,
+    /// The ports that it publishes while it is current.
+    #[prost(message, repeated, tag = "4")]
+    pub ports: Vec<PortSpec>,
+    /// The labels that it has while it is current, as in [`ServiceEndpoints::options`].
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub options: BTreeMap<String, String>,
+}
+
+impl ServiceEndpoints {
+    /// Returns the published ports of both sides.
+    pub fn all_ports(&self) -> impl Iterator<Item = &PortSpec> {
+        let standby = self.standby.iter().flat_map(|side| &side.ports);
+        self.ports.iter().chain(standby)
+    }
 }
 
 /// A service on a network.
@@ -188,6 +225,8 @@ pub enum EndpointRole {
     Withdrawn = 1,
     /// Only requests for files that the other tasks lack.
     Reserve = 2,
+    /// Probes, and requests for files that the other tasks lack.
+    Standby = 3,
 }
 
 /// The address of a task on a network.

@@ -66,6 +66,7 @@ pub use container::{
 };
 pub use endpoint::{
     Endpoint, EndpointAddress, EndpointRole, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
+    StandbySide,
 };
 pub use following::Following;
 pub use gate::{GateWait, Latch};

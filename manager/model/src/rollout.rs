@@ -73,6 +73,9 @@ pub struct SiteBaseline {
     /// Whether the status was below 500. If not, any answer of the new version will do.
     #[prost(bool, tag = "2")]
     pub works: bool,
+    /// The page that the new version has to match; `None` if any will do.
+    #[prost(message, optional, tag = "3")]
+    pub page: Option<crate::http::Page>,
 }
 
 /// What a rollout waits for.

@@ -257,6 +257,8 @@ impl Controller<'_> {
                         keys,
                         ports: site.ports.iter().copied().collect(),
                         tasks: services::tasks(&containers, site, &self.leaving),
+                        expected_page: None,
+                        is_only_probed: false,
                     };
                     config.add(service, |name| site.secrets.get(name).map(std::fs::read))
                 }

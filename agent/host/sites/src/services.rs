@@ -130,6 +130,8 @@ fn check_cluster(engine: &Engine, project: &str, wanted: &[Site]) -> Result<(), 
         ports: ports.map(|port| (*port, *port)).collect(),
         tasks: Vec::new(),
         keys: SiteKeys::default(),
+        expected_page: None,
+        is_only_probed: false,
     };
     let mut config = Config::default();
     // Its routes are there even without its secrets.

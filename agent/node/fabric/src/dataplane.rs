@@ -12,7 +12,7 @@ use network::{FirewallProblems, Networks, Problem, Protocol, Result, embed_ipv4,
 use crate::departed::{self, DepartedBackends};
 use crate::key::PrivateKey;
 use crate::links::Links;
-use crate::model::{Backend, Fabric, Host};
+use crate::model::{Backend, Caller, Fabric, Host};
 use crate::outages::Outages;
 use crate::snapshot::{self, Snapshot};
 use crate::tables::{DesiredTables, Tables};
@@ -28,6 +28,8 @@ pub struct Dataplane {
     snapshot_file: PathBuf,
     /// The last desired state.
     fabric: Option<Fabric>,
+    /// The tasks that run on this host, by container ID.
+    callers: BTreeMap<String, Caller>,
     /// Backends that died on this host, the oldest first.
     withdrawn: Vec<String>,
     /// Addresses of such backends, each with the time when the managers knew of its death.
@@ -62,6 +64,7 @@ impl Dataplane {
             tables: Tables::open()?,
             snapshot_file: networks.run_dir().join(snapshot::FILE),
             fabric: None,
+            callers: BTreeMap::new(),
             withdrawn: Vec::new(),
             dead_addresses: Vec::new(),
             departed: DepartedBackends::default(),
@@ -73,6 +76,7 @@ impl Dataplane {
         };
         if let Some(snapshot) = Snapshot::load(&dataplane.snapshot_file)? {
             dataplane.withdrawn = snapshot.withdrawn;
+            dataplane.callers.clone_from(&snapshot.fabric.callers);
             let left = without(&snapshot.fabric, &dataplane.withdrawn);
             dataplane.programmed = Some(left);
             dataplane.fabric = Some(snapshot.fabric);
@@ -190,6 +194,34 @@ impl Dataplane {
         self.apply_withdrawn()
     }
 
+    /// Notes that a task's container has got its addresses. When this returns, its connections go
+    /// to its own side of a release.
+    pub fn enter(&mut self, container: &str, caller: Caller) -> Result<()> {
+        // The end of the last container with these addresses may not have been noticed yet.
+        self.callers
+            .retain(|_, other| other.addresses.is_disjoint(&caller.addresses));
+        self.callers.insert(container.to_owned(), caller);
+        self.apply_callers()
+    }
+
+    /// Notes that a task's container has ended, so that its addresses may go to another one.
+    pub fn leave(&mut self, container: &str) -> Result<()> {
+        match self.callers.remove(container) {
+            Some(_) => self.apply_callers(),
+            None => Ok(()),
+        }
+    }
+
+    /// Without sides the kernel needs no change, and the snapshot follows when the managers have
+    /// heard of the task.
+    fn apply_callers(&mut self) -> Result<()> {
+        let Some(programmed) = self.programmed.as_ref().filter(|known| known.has_sides()) else {
+            return Ok(());
+        };
+        self.tables.put(self.desired_tables(programmed))?;
+        self.store_snapshot()
+    }
+
     fn apply_withdrawn(&mut self) -> Result<()> {
         let Some(fabric) = &self.fabric else {
             return Ok(());
@@ -295,7 +327,7 @@ impl Dataplane {
             IpAddr::V6(_) => None,
         });
         let mut departed: BTreeSet<Ipv4Addr> = departed.collect();
-        let mut fabric = fabric.clone();
+        let mut fabric = self.with_callers(fabric);
         departed.extend(
             self.outages
                 .restore_backends(&mut fabric, &in_use, Instant::now()),
@@ -304,6 +336,13 @@ impl Dataplane {
         DesiredTables {
             ip: table::of(&fabric, &departed),
             ip6: table::of_ipv6(&fabric, &departed),
+        }
+    }
+
+    fn with_callers(&self, fabric: &Fabric) -> Fabric {
+        Fabric {
+            callers: self.callers.clone(),
+            ..fabric.clone()
         }
     }
 
@@ -334,7 +373,7 @@ impl Dataplane {
             return Ok(());
         };
         let snapshot = Snapshot {
-            fabric: fabric.clone(),
+            fabric: self.with_callers(fabric),
             withdrawn: self.withdrawn.clone(),
             refused: self.refused.clone(),
         };
@@ -347,8 +386,9 @@ pub(crate) fn without(fabric: &Fabric, withdrawn: &[String]) -> Fabric {
     let withdrawn: BTreeSet<&str> = withdrawn.iter().map(String::as_str).collect();
     let mut fabric = fabric.clone();
     for service in fabric.services.values_mut() {
-        let backends = &mut service.backends;
-        backends.retain(|name, _| !withdrawn.contains(name.as_str()));
+        for backends in [&mut service.backends, &mut service.standby.backends] {
+            backends.retain(|name, _| !withdrawn.contains(name.as_str()));
+        }
     }
     fabric
 }
@@ -356,11 +396,7 @@ pub(crate) fn without(fabric: &Fabric, withdrawn: &[String]) -> Fabric {
 /// The addresses of withdrawn backends of this host that a fabric still has.
 fn dead_here(fabric: &Fabric, withdrawn: &[String]) -> BTreeSet<IpAddr> {
     let withdrawn: BTreeSet<&str> = withdrawn.iter().map(String::as_str).collect();
-    let backends = fabric
-        .services
-        .values()
-        .flat_map(|service| &service.backends);
-    let dead = backends.filter(|(name, backend)| {
+    let dead = fabric.backends().filter(|(name, backend)| {
         backend.host == fabric.own.number && withdrawn.contains(name.as_str())
     });
     dead.flat_map(|(_, backend)| addresses_of(fabric, backend))
@@ -373,7 +409,8 @@ pub(crate) fn routed(fabric: &Fabric, refused: &BTreeSet<String>) -> Fabric {
     fabric.networks.retain(|id, _| !refused.contains(id));
     for service in fabric.services.values_mut() {
         service.vips.retain(|id, _| !refused.contains(id));
-        for backend in service.backends.values_mut() {
+        let standby = service.standby.backends.values_mut();
+        for backend in service.backends.values_mut().chain(standby) {
             backend.addresses.retain(|id, _| !refused.contains(id));
         }
     }
@@ -382,14 +419,14 @@ pub(crate) fn routed(fabric: &Fabric, refused: &BTreeSet<String>) -> Fabric {
 
 /// The addresses of backends that get no new connections.
 fn drained(fabric: &Fabric) -> BTreeSet<IpAddr> {
-    let backends = fabric.services.values().flat_map(|s| s.backends.values());
+    let backends = fabric.backends().map(|(_, backend)| backend);
     let drained = backends.filter(|backend| !backend.ready);
     drained.flat_map(|b| addresses_of(fabric, b)).collect()
 }
 
 /// The hosts that addresses of backends are on.
 fn hosts(fabric: &Fabric) -> BTreeMap<IpAddr, &Host> {
-    let backends = fabric.services.values().flat_map(|s| s.backends.values());
+    let backends = fabric.backends().map(|(_, backend)| backend);
     let hosts = backends.filter_map(|backend| {
         let host = if backend.host == fabric.own.number {
             &fabric.own
@@ -402,18 +439,21 @@ fn hosts(fabric: &Fabric) -> BTreeMap<IpAddr, &Host> {
 }
 
 fn addresses(fabric: &Fabric) -> BTreeSet<IpAddr> {
-    let backends = fabric.services.values().flat_map(|s| s.backends.values());
+    let backends = fabric.backends().map(|(_, backend)| backend);
     backends.flat_map(|b| addresses_of(fabric, b)).collect()
 }
 
 /// The addresses of all backends, including those that are starting. A host that runs short of
 /// addresses reuses them at once, so these may have been a dead backend's a moment ago.
 fn in_use(fabric: &Fabric) -> BTreeSet<IpAddr> {
-    fabric
+    let starting = fabric
         .services
         .values()
-        .flat_map(|service| service.backends.values().chain(service.starting.values()))
-        .flat_map(|backend| addresses_of(fabric, backend))
+        .flat_map(|service| service.starting.iter().chain(&service.standby.starting));
+    fabric
+        .backends()
+        .chain(starting)
+        .flat_map(|(_, backend)| addresses_of(fabric, backend))
         .collect()
 }
 

@@ -44,6 +44,9 @@
 //!   `Dataplane` sends the difference to the last state as one netlink transaction. A restarted
 //!   daemon continues from a snapshot, and every 30 s the kernel is compared. Nothing is removed
 //!   when the daemon ends.
+//! - **During a release, a virtual address has two sets of backends.** The revision of the caller
+//!   chooses between them, so that new tasks call new ones, and old tasks old ones. A task is
+//!   entered before its process starts, because a connection never changes its backend.
 //! - **Endpoints are computed, never stored** (`orchestrator::endpoints`): the tasks that can
 //!   receive requests and are not being taken out.
 //!
@@ -78,6 +81,8 @@ mod lab;
 pub use dataplane::Dataplane;
 pub use flows::open as open_flows;
 pub use key::{PrivateKey, PublicKey};
-pub use model::{Backend, Fabric, Host, IpVersion, Overlay, PublishedPort, Service};
+pub use model::{
+    Backend, Caller, Fabric, Host, IpVersion, Overlay, PublishedPort, Service, Standby,
+};
 pub use restore::restore_tables;
 pub use wireguard::has_wireguard;

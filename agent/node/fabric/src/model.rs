@@ -24,6 +24,19 @@ pub struct Fabric {
     /// Hosts that gossip suspects, by number: new connections go to others while there are any.
     #[serde(default)]
     pub silent: BTreeSet<u32>,
+    /// The tasks that run on this host, by container ID. The dataplane keeps this itself: see
+    /// [`Dataplane::enter`](crate::Dataplane::enter).
+    #[serde(default)]
+    pub callers: BTreeMap<String, Caller>,
+}
+
+/// A task of this host, as a source of connections.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Caller {
+    /// The ID of its revision.
+    pub revision: String,
+    /// Its address on each of its networks.
+    pub addresses: BTreeSet<Ipv4Addr>,
 }
 
 impl Fabric {
@@ -35,6 +48,17 @@ impl Fabric {
     /// Whether the tunnel also carries networks that are not encrypted.
     pub(crate) fn tunnels_plain(&self) -> bool {
         self.peers.values().any(|peer| peer.tunnelled)
+    }
+
+    /// Whether a release has given two sides to a service.
+    pub(crate) fn has_sides(&self) -> bool {
+        let mut services = self.services.values();
+        services.any(|service| !service.standby.callers.is_empty())
+    }
+
+    /// Returns the ready and the draining backends of all services, on both sides.
+    pub(crate) fn backends(&self) -> impl Iterator<Item = (&String, &Backend)> {
+        self.services.values().flat_map(Service::all_backends)
     }
 
     /// Whether a network of it has IPv6.
@@ -102,6 +126,28 @@ pub struct Service {
     /// Whether new connections to the virtual addresses wait until a starting backend takes them.
     #[serde(default)]
     pub awaits_successor: bool,
+    /// The side of a release that is not current; empty if there is none.
+    #[serde(default)]
+    pub standby: Standby,
+}
+
+impl Service {
+    /// Returns its backends on both sides, except those that are starting.
+    pub(crate) fn all_backends(&self) -> impl Iterator<Item = (&String, &Backend)> {
+        self.backends.iter().chain(&self.standby.backends)
+    }
+}
+
+/// The backends that some callers get in place of the usual ones. They never get those instead: if
+/// there is no backend, their connections wait.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standby {
+    /// The IDs of the revisions whose tasks get these backends.
+    pub callers: BTreeSet<String>,
+    /// The backends that are ready.
+    pub backends: BTreeMap<String, Backend>,
+    /// The backends that are still starting, to which connections go if there are no others.
+    pub starting: BTreeMap<String, Backend>,
 }
 
 /// A port of every host.

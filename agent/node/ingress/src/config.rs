@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::SocketAddr;
 
-use model::http::{HttpProtocol, RouteOptions};
+use model::http::{HttpProtocol, Page, RouteOptions};
 use model::{EndpointRole, HttpRules};
 use serde::{Deserialize, Serialize};
 
@@ -98,6 +98,16 @@ pub struct Route {
     /// Whether the ingress may send requests of its own to the tasks.
     #[serde(default)]
     pub is_probed: bool,
+    /// Whether it gets no visitors, because it belongs to the side of a release that is not
+    /// current. It still answers ACME challenges.
+    #[serde(default)]
+    pub is_only_probed: bool,
+    /// Whether the versions of its service are compared by its front page.
+    #[serde(default)]
+    pub is_compared: bool,
+    /// The front page that new tasks have to match.
+    #[serde(default)]
+    pub expected_page: Option<Page>,
     /// Whether another route gets its new requests. Its tasks still finish those that they have.
     #[serde(skip)]
     pub is_standby: bool,
@@ -119,6 +129,9 @@ impl Route {
             tls_port: None,
             thumbprint: String::new(),
             is_probed: false,
+            is_only_probed: false,
+            is_compared: false,
+            expected_page: None,
             is_standby: false,
             protocol: match rules.protocol {
                 HttpProtocol::Http1 => Protocol::Http1,

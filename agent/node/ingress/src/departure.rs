@@ -27,6 +27,7 @@ pub(crate) struct Departure {
     /// Whether there is a withdrawal. Every request reads this.
     is_withdrawn: AtomicBool,
     is_reserve: AtomicBool,
+    stands_by: AtomicBool,
     /// When it last sent a page to a browser; 0 if it never did.
     last_page: AtomicU64,
     ended_streams: AtomicU64,
@@ -49,8 +50,13 @@ struct Withdrawal {
 impl Departure {
     /// Follows a new configuration. `successor_serves` says whether another task is ready.
     pub(crate) fn set(&self, role: EndpointRole, successor_serves: bool) {
+        let stands_by = role == EndpointRole::Standby;
+        self.stands_by.store(stands_by, Relaxed);
         self.is_reserve
-            .store(role == EndpointRole::Reserve, Relaxed);
+            .store(role == EndpointRole::Reserve || stands_by, Relaxed);
+
+        // No task waits for the end of one that stands by.
+        let successor_serves = successor_serves || stands_by;
         let is_withdrawn = role != EndpointRole::Active;
         if self.is_withdrawn.swap(is_withdrawn, Relaxed) != is_withdrawn {
             self.withdrawal
@@ -66,7 +72,12 @@ impl Departure {
         self.is_withdrawn.load(Relaxed)
     }
 
-    /// Whether it is the old task that `keep-old` keeps.
+    /// Whether it belongs to the side of a release that is not current.
+    pub(crate) fn stands_by(&self) -> bool {
+        self.stands_by.load(Relaxed)
+    }
+
+    /// Whether it is only asked for missing files: it stands by, or `keep-old` keeps it.
     pub(crate) fn is_reserve(&self) -> bool {
         self.is_reserve.load(Relaxed)
     }

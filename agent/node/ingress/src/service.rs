@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use model::http::{PLAIN_PORT, Site, users};
+use model::http::{PLAIN_PORT, Page, Site, users};
 use model::site::SiteKeys;
 use model::{EndpointRole, HttpRules};
 
@@ -23,6 +23,10 @@ pub struct Service<'a> {
     pub tasks: Vec<Task>,
     /// The automatic certificates of the service.
     pub keys: SiteKeys,
+    /// The front page that new tasks have to match on its first site.
+    pub expected_page: Option<Page>,
+    /// See [`Route::is_only_probed`]. Add such a service after all others.
+    pub is_only_probed: bool,
 }
 
 /// A task, or a container of one host.
@@ -55,8 +59,8 @@ impl Config {
         let sites = Site::on_ports(service.sites.clone(), &ports);
         let obstacle = Site::obstacle(&sites);
         let mut first_problem = None;
-        for site in &sites {
-            let problem = self.add_site(&service, site, obstacle.as_ref(), &read);
+        for (index, site) in sites.iter().enumerate() {
+            let problem = self.add_site(&service, site, index == 0, obstacle.as_ref(), &read);
             first_problem = first_problem.or(problem);
         }
         first_problem
@@ -66,12 +70,17 @@ impl Config {
         &mut self,
         service: &Service<'_>,
         site: &Site,
+        is_first: bool,
         obstacle: Option<&String>,
         read: impl Fn(&str) -> Option<io::Result<Vec<u8>>>,
     ) -> Option<String> {
         let mut route = Route::of(&site.rules, service.name, Vec::new());
         route.site = site.name();
         route.is_probed = true;
+        route.is_only_probed = service.is_only_probed;
+        route.is_compared = is_first;
+        route.expected_page = service.expected_page.filter(|_| is_first);
+
         let pairs = service.keys.pairs.iter();
         let mut certificates: Vec<Certificate> = pairs
             .filter(|(name, _)| site.rules.automatic.contains_key(*name))
@@ -128,6 +137,9 @@ impl Config {
             if port == PLAIN_PORT {
                 (route.tls_port, route.thumbprint) =
                     (site.tls_port(), service.keys.thumbprint.clone());
+            } else if service.is_only_probed {
+                // A port that serves visitors stays as it is until the switch.
+                listener.tls |= site.rules.has_tls() && listener.routes.is_empty();
             } else {
                 listener.tls |= site.rules.has_tls();
                 listener.certificates.extend_from_slice(&certificates);

@@ -105,7 +105,7 @@ fn share(shared: &mut Listener, of_projects: &Listener) -> Vec<Problem> {
     for route in &mut routes {
         let is_ready = route.backends.iter().any(|backend| backend.ready);
         for rival in &mut shared.routes {
-            if !wants_same_requests(route, rival) {
+            if rival.is_only_probed || !wants_same_requests(route, rival) {
                 continue;
             }
 

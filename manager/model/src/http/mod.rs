@@ -5,6 +5,7 @@ mod invalid_value;
 mod labels;
 mod maintenance;
 mod options;
+mod page;
 pub mod path;
 mod responses;
 mod users;
@@ -16,6 +17,7 @@ pub use conflict::{Conflict, Site};
 pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
 pub use maintenance::{InvalidPage, Maintenance, has_maintenance_page, with_maintenance};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
+pub use page::{Page, PageBody, Shortfall};
 pub use responses::ResponseCounts;
 pub use users::{UsersError, users};
 

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Page;
+
 /// How a task has answered one ingress. Updates and alerts are decided by these numbers alone.
 ///
 /// A failed request is only in them if it says something about the task, and not only about the
@@ -37,6 +39,15 @@ pub struct ResponseCounts {
     #[prost(uint64, tag = "9")]
     #[serde(default)]
     pub recoveries: u64,
+    /// The number of probes that got a status below 500, but a page that is worse than the one
+    /// that a release has to match. They don't count as good.
+    #[prost(uint64, tag = "10")]
+    #[serde(default)]
+    pub worse_probes: u64,
+    /// The page that the last probe got. Of a service with several sites, it is that of the first.
+    #[prost(message, optional, tag = "11")]
+    #[serde(default)]
+    pub page: Option<Page>,
 }
 
 impl ResponseCounts {
@@ -48,6 +59,7 @@ impl ResponseCounts {
         *self = ResponseCounts {
             longest_wait_ms: self.longest_wait_ms.max(other.longest_wait_ms),
             has_transfers: self.has_transfers || other.has_transfers,
+            page: self.page.or(other.page),
             ..self.combine(other, u64::saturating_add)
         };
     }
@@ -67,6 +79,7 @@ impl ResponseCounts {
         self.good_probes
             .saturating_add(self.failed_probes)
             .saturating_add(self.unanswered_probes)
+            .saturating_add(self.worse_probes)
     }
 
     fn combine(self, other: ResponseCounts, operation: fn(u64, u64) -> u64) -> ResponseCounts {
@@ -77,6 +90,7 @@ impl ResponseCounts {
             good_probes: operation(self.good_probes, other.good_probes),
             failed_probes: operation(self.failed_probes, other.failed_probes),
             unanswered_probes: operation(self.unanswered_probes, other.unanswered_probes),
+            worse_probes: operation(self.worse_probes, other.worse_probes),
             recoveries: operation(self.recoveries, other.recoveries),
             ..self
         }

@@ -69,6 +69,8 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         drain_ms: service.spec.endpoint.drain_ms,
         options: options.collect(),
         site_keys: site_keys(view, service),
+        standby: None,
+        expected_page: None,
     })
 }
 

@@ -91,7 +91,18 @@ impl Containers<'_> {
 
     /// Starts a container. Returns when its process has been executed.
     pub fn start(&self, name: &str, stdio: Stdio) -> Result<Started> {
-        start::start(self.base, name, stdio)
+        self.start_with(name, stdio, &|_| Ok(()))
+    }
+
+    /// Works like [`start`](Self::start), and calls `on_connected` with the container's addresses
+    /// before its process runs. If that fails, so does the start.
+    pub fn start_with(
+        &self,
+        name: &str,
+        stdio: Stdio,
+        on_connected: &dyn Fn(&[std::net::IpAddr]) -> Result<()>,
+    ) -> Result<Started> {
+        start::start(self.base, name, stdio, on_connected)
     }
 
     /// Connects to the streams of a running container.

@@ -58,6 +58,8 @@ pub(crate) fn part(fabric: &Fabric) -> Option<Fabric> {
             .backends
             .values_mut()
             .chain(service.starting.values_mut())
+            .chain(service.standby.backends.values_mut())
+            .chain(service.standby.starting.values_mut())
         {
             let ipv6 = &backend.ipv6;
             let has_ipv6 = |id: &String| networks.contains_key(id) && ipv6.contains(id);

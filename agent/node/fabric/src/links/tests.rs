@@ -37,6 +37,7 @@ fn fabric(slices: &[(&str, u32)], peers: &[u32]) -> Fabric {
         networks: [("front".to_owned(), front)].into(),
         services: BTreeMap::new(),
         silent: Default::default(),
+        callers: BTreeMap::new(),
     }
 }
 

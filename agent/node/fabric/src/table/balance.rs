@@ -7,13 +7,17 @@ use std::net::Ipv4Addr;
 use network::Protocol;
 
 use super::*;
-use crate::model::Backend;
+use crate::model::{Backend, Service};
 
 /// The backends that new connections get.
 #[derive(Debug, Default)]
 pub(super) struct Balance {
     vips: BTreeMap<Ipv4Addr, Vec<Ipv4Addr>>,
     ports: BTreeMap<(Protocol, u16), Vec<(Ipv4Addr, u16)>>,
+    /// The backends that the virtual addresses have for `standby_calls`.
+    standby_vips: BTreeMap<Ipv4Addr, Vec<Ipv4Addr>>,
+    /// The sources and the virtual addresses of the connections that go to a standby side.
+    standby_calls: BTreeSet<[Ipv4Addr; 2]>,
 }
 
 impl Balance {
@@ -30,6 +34,7 @@ impl Balance {
                 // In a conflict, the first service wins.
                 balance.vips.entry(*vip).or_insert_with(backends);
             }
+            balance.add_standby(service, fabric);
             if service.ports.is_empty() {
                 continue;
             }
@@ -43,23 +48,69 @@ impl Balance {
         balance
     }
 
+    fn add_standby(&mut self, service: &Service, fabric: &Fabric) {
+        let standby = &service.standby;
+        if standby.callers.is_empty() {
+            return;
+        }
+        let backends = if standby.backends.is_empty() {
+            &standby.starting
+        } else {
+            &standby.backends
+        };
+
+        for (network, vip) in &service.vips {
+            self.standby_vips
+                .insert(*vip, addresses(backends, network, fabric));
+
+            let subnet = fabric.networks.get(network).map(|network| network.subnet);
+            let sources = fabric
+                .callers
+                .values()
+                .filter(|caller| standby.callers.contains(&caller.revision))
+                .flat_map(|caller| &caller.addresses)
+                .filter(|address| subnet.is_some_and(|subnet| subnet.contains(*address)));
+            self.standby_calls
+                .extend(sources.map(|source| [*source, *vip]));
+        }
+    }
+
+    /// Returns the sets that the table only has while a release has two sides.
+    pub(super) fn standby_sets(&self) -> [Set; 3] {
+        let vips = entries(&self.standby_vips);
+        let calls = self.standby_calls.iter().map(|pair| {
+            pair.iter()
+                .map(|address| Datum::Address((*address).into()))
+                .collect()
+        });
+        [
+            set(STANDBY_CALLS, &[Type::Address, Type::Address], calls),
+            map(
+                STANDBY_VIPS,
+                &[Type::Address],
+                &[Type::Verdict],
+                sizes(&vips, chains::standby_vip),
+            ),
+            map(
+                STANDBY_BACKENDS,
+                &[Type::Address, Type::Index],
+                &[Type::Address],
+                numbered(&vips),
+            ),
+        ]
+    }
+
     /// The largest number of backends.
     pub(super) fn most(&self) -> usize {
-        let vips = self.vips.values().map(Vec::len);
+        let vips = self.vips.values().chain(self.standby_vips.values());
+        let vips = vips.map(Vec::len);
         vips.chain(self.ports.values().map(Vec::len))
             .max()
             .unwrap_or(0)
     }
 
     pub(super) fn sets(&self, fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Vec<Set> {
-        let vips = self.vips.iter().map(|(vip, backends)| {
-            let backends = backends.iter().map(|a| vec![Datum::Address((*a).into())]);
-            (
-                vec![Datum::Address((*vip).into())],
-                backends.collect::<Vec<_>>(),
-            )
-        });
-        let vips: Vec<_> = vips.collect();
+        let vips = entries(&self.vips);
         let ports = self.ports.iter().map(|((protocol, port), targets)| {
             let key = vec![Datum::Protocol(*protocol), Datum::Port(*port)];
             let targets = targets.iter();
@@ -70,8 +121,7 @@ impl Balance {
         let ports: Vec<_> = ports.collect();
         // If a host reaches its own endpoints through another host, packets would return with its
         // own source.
-        let backends = fabric.services.values().flat_map(|s| s.backends.values());
-        let itself = backends.flat_map(|backend| {
+        let itself = fabric.backends().flat_map(|(_, backend)| {
             let host = fabric.peers.get(&backend.host).map(|host| host.address);
             let host = host.filter(|_| backend.host != fabric.own.number);
             let is_here = backend.host == fabric.own.number;
@@ -153,8 +203,16 @@ fn addresses(
     chosen.map(|(_, address)| address).collect()
 }
 
-/// Keys, each with the values of all its backends.
-type Entries = [(Vec<Datum>, Vec<Vec<Datum>>)];
+/// A key with the values of all its backends.
+type Entry = (Vec<Datum>, Vec<Vec<Datum>>);
+type Entries = [Entry];
+
+fn entries(vips: &BTreeMap<Ipv4Addr, Vec<Ipv4Addr>>) -> Vec<Entry> {
+    let datum = |address: &Ipv4Addr| vec![Datum::Address((*address).into())];
+    vips.iter()
+        .map(|(vip, backends)| (datum(vip), backends.iter().map(datum).collect()))
+        .collect()
+}
 
 fn unserved(entries: &Entries) -> impl Iterator<Item = Vec<Datum>> {
     let empty = entries.iter().filter(|(_, backends)| backends.is_empty());

@@ -23,6 +23,11 @@ pub(super) fn vip(of: usize) -> String {
     format!("vip-{of}")
 }
 
+/// The chain that picks one of `of` backends of a virtual address on the standby side.
+pub(super) fn standby_vip(of: usize) -> String {
+    format!("standby-vip-{of}")
+}
+
 /// The chain that picks one of `of` backends of a published port.
 pub(super) fn port(of: usize) -> String {
     format!("port-{of}")
@@ -57,6 +62,11 @@ pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
         chains.push(choose_one_of(port(of), of, |of| {
             Clause::ToOneOfPort(of, TARGETS)
         }));
+        if fabric.has_sides() {
+            chains.push(choose_one_of(standby_vip(of), of, |of| {
+                Clause::ToOneOfAddress(of, STANDBY_BACKENDS)
+            }));
+        }
     }
     chains
 }
@@ -258,12 +268,24 @@ fn arrive(fabric: &Fabric) -> Chain {
     let marked = |transport| vec![from_hosts(transport), Clause::FlowMarkOfSender(MARKS)];
     rules.extend(transports(fabric).map(marked));
     rules.push(vec![Clause::FollowInLink(DESTINATIONS)]);
+    if fabric.has_sides() {
+        // The state of the current side says nothing about these calls.
+        rules.push(standby_call(Clause::Accept));
+    }
     let by_bridge = vec![
         Clause::InLinkIn(BRIDGES),
         Clause::DestinationIn(REFUSED_VIPS),
     ];
     rules.push(refused(by_bridge));
     base_chain(ARRIVE, "filter", HookPoint::Prerouting, MANGLE, rules)
+}
+
+fn standby_call(action: Clause) -> Vec<Clause> {
+    vec![
+        Clause::InLinkIn(BRIDGES),
+        Clause::SourceAndDestinationIn(STANDBY_CALLS),
+        action,
+    ]
 }
 
 fn send() -> Chain {
@@ -319,6 +341,10 @@ fn balancing(fabric: &Fabric) -> [Chain; 2] {
         arriving.insert(1, by_ipv4.clone());
         sent.insert(1, by_ipv4);
     }
+    if fabric.has_sides() {
+        let to_standby = standby_call(Clause::FollowDestination(STANDBY_VIPS));
+        arriving.splice(0..0, [to_standby, standby_call(Clause::Drop)]);
+    }
     [
         base_chain("balance", "nat", HookPoint::Prerouting, BALANCE, arriving),
         base_chain("balance-local", "nat", HookPoint::Output, BALANCE, sent),
@@ -345,11 +371,11 @@ fn shield_reset() -> Vec<Clause> {
 
 /// Drops the refusals of awaited backends of this host, so that clients retry until they listen.
 fn shield_successors(fabric: &Fabric) -> impl Iterator<Item = Vec<Clause>> {
-    fabric
-        .services
-        .values()
+    let services = || fabric.services.values();
+    services()
         .filter(|service| service.awaits_successor)
         .flat_map(|service| service.starting.values())
+        .chain(services().flat_map(|service| service.standby.starting.values()))
         .filter(|backend| backend.host == fabric.own.number)
         .flat_map(|backend| backend.addresses.values())
         .map(|address| {

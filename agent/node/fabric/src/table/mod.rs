@@ -15,6 +15,7 @@
 //! | a port that is published on 127.0.0.1 is refused to everybody but the host itself | `balance` -> `refuse` |
 //! | a port that is published on `::` is balanced only for the IPv6 clients that this host forwards | `balance`, `balance-local` |
 //! | a connection gets its backend, by virtual address or by published port | `balance`, `balance-local` -> `vip-N`, `port-N`, N being the number of backends |
+//! | a task on the standby side of a release gets the backends of that side, or waits for one | `arrive`, `balance` -> `standby-vip-N` |
 //! | a backend that has just died refuses nothing: the client asks again and gets another | `forward`, `input` -> `shield` |
 //! | its address is not resolved either: hosts that have not heard of its death yet still send there | `arrive`, `leave` |
 //! | outsiders reach endpoints only through published ports; `internal` | `forward` |
@@ -85,6 +86,9 @@ const DESTINATIONS: &str = "destinations";
 const VIPS: &str = "vips";
 pub(crate) const PORTS: &str = "ports";
 const BACKENDS: &str = "backends";
+const STANDBY_CALLS: &str = "standby_calls";
+const STANDBY_VIPS: &str = "standby_vips";
+const STANDBY_BACKENDS: &str = "standby_backends";
 const TARGETS: &str = "targets";
 const REFUSED_VIPS: &str = "refused_vips";
 const PRIVATE_PORTS: &str = "private_ports";
@@ -158,6 +162,9 @@ fn of_one_family(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
     sets.extend(visitors::sets(fabric));
     sets.extend(peers(fabric));
     sets.extend(balance.sets(fabric, departed));
+    if fabric.has_sides() {
+        sets.extend(balance.standby_sets());
+    }
     sets.extend([
         set_with_timeout(REFUSING, UNSHIELDED),
         set_with_timeout(SHIELDED, SHIELD),

@@ -73,6 +73,7 @@ pub(crate) fn service(
         backends: backends
             .map(|(name, backend)| ((*name).to_owned(), backend.clone()))
             .collect(),
+        standby: Default::default(),
     }
 }
 
@@ -115,6 +116,7 @@ pub(crate) fn three_hosts() -> Fabric {
         ]),
         services: BTreeMap::from([("idle".to_owned(), idle), ("web".to_owned(), web)]),
         silent: Default::default(),
+        callers: BTreeMap::new(),
     }
 }
 
@@ -167,6 +169,7 @@ pub(crate) fn large(services: u16, backends: u8) -> Fabric {
             ports: BTreeSet::from([tcp(10_000 + number, 80)]),
             published_by: "front".to_owned(),
             backends,
+            standby: Default::default(),
         };
         (format!("service-{number:05}"), service)
     });

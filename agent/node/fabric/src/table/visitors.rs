@@ -64,7 +64,7 @@ pub(super) fn sets(fabric: &Fabric) -> [Set; 3] {
             published.push(vec![link, Datum::Protocol(*protocol), Datum::Port(*port)]);
         }
         for service in fabric.services.values().filter(|_| !all.is_empty()) {
-            let backends = service.backends.values();
+            let backends = service.all_backends().map(|(_, backend)| backend);
             let here = backends.filter(|backend| backend.host == fabric.own.number);
             for address in here.filter_map(|backend| backend.addresses.get(id)) {
                 for (protocol, port) in all.difference(&targets(service, id)) {

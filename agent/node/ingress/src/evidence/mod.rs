@@ -6,6 +6,7 @@
 //!
 //! The access log, the history and the metrics have all failures.
 
+mod fetch;
 mod memory;
 pub(crate) mod probe;
 mod visitors;
@@ -19,6 +20,7 @@ use model::ResponseCounts;
 use crate::clock;
 use crate::mutex::lock;
 use crate::upload::Progress;
+use fetch::Cookies;
 use memory::Memory;
 pub(crate) use memory::{Fingerprint, Visit};
 use visitors::{FailedVisitors, Reputation};
@@ -106,6 +108,7 @@ struct Findings {
     waits: Vec<Weak<Wait>>,
     ready_since: Option<u64>,
     has_prober: bool,
+    cookies: Cookies,
 }
 
 /// Counts a request as waiting for its answer, until it is dropped.
@@ -165,8 +168,9 @@ impl TaskEvidence {
     }
 
     /// Notes that the configuration lets the task have requests. If it is new in an update of a
-    /// service whose front page works, visitors are kept from it until its own does.
-    pub(crate) fn admit(&self, service: &ServiceEvidence) {
+    /// service whose front page works, visitors are kept from it until its own does. `has_baseline`
+    /// says that the managers know of such a page, even if this ingress has not probed it.
+    pub(crate) fn admit(&self, service: &ServiceEvidence, has_baseline: bool) {
         let now = clock::now();
         let mut findings = lock(&self.slow_path);
         if findings.ready_since.is_some() {
@@ -175,7 +179,9 @@ impl TaskEvidence {
         findings.ready_since = Some(now);
 
         let is_updated = service.was_updated_lately() && is_recent(&service.good_probe_at);
-        self.is_on_probation.store(is_updated, Relaxed);
+        let has_answered = findings.answers.good_probes > 0;
+        self.is_on_probation
+            .store((is_updated || has_baseline) && !has_answered, Relaxed);
     }
 
     /// Whether visitors are kept from it.

@@ -4,30 +4,22 @@
 //!
 //! No request of a visitor is ever repeated for this, because even a GET may change something.
 
-use std::future::poll_fn;
 use std::net::{IpAddr, Ipv4Addr};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use http::header::{ACCEPT, HOST, USER_AGENT};
-use http::{Method, Request, Response};
-use hyper::body::{Body, Incoming};
-use tokio::time::{Instant, sleep, timeout};
+use http::Method;
+use model::http::Page;
+use tokio::time::{Instant, sleep};
 
+use super::fetch::Location;
 use super::{ServiceEvidence, Visit, WATCH_MS};
 use crate::backend::{Backend, Target};
 use crate::clock;
 use crate::config::Route;
 use crate::mutex::lock;
-use crate::proxy::upstream;
-use crate::upload::Upload;
 
-/// How long a task has for the head of its answer.
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the body is read. Many servers log an error if their client leaves before its end.
-const BODY_TIMEOUT: Duration = Duration::from_millis(200);
 /// The pause between two probes of a site while an update is judged.
 const WATCH_PAUSE: Duration = Duration::from_millis(250);
 /// The pause between two probes of a task otherwise.
@@ -40,26 +32,30 @@ enum Outcome {
     Good,
     Failed,
     Unanswered,
+    /// The page is worse than the expected one.
+    Worse,
 }
 
 /// The page by which the tasks of a route are probed.
 #[derive(Debug)]
 pub(crate) struct FrontPage {
     target: Arc<Target>,
-    host: String,
-    path: String,
-    /// Whether visitors reach it by HTTPS.
-    is_secure: bool,
+    location: Location,
+    /// Whether it is the page by which the versions of its service are compared.
+    pub(crate) is_compared: bool,
+    expected: Option<Page>,
+    /// Whether it is for the tasks that stand by, and not for those that are ready.
+    is_of_standby: bool,
 }
 
 impl FrontPage {
     pub(crate) fn new(route: &Route, target: Arc<Target>, has_tls: bool) -> FrontPage {
-        let host = route.hosts.first().map_or("localhost", String::as_str);
         FrontPage {
             target,
-            host: host.replace('*', "www"),
-            path: route.path_prefix.clone(),
-            is_secure: has_tls || route.tls_port.is_some(),
+            location: Location::of(route, has_tls),
+            is_compared: route.is_compared,
+            expected: route.expected_page,
+            is_of_standby: route.is_only_probed,
         }
     }
 
@@ -89,20 +85,29 @@ impl FrontPage {
         }
     }
 
+    fn is_for(&self, backend: &Backend) -> bool {
+        if self.is_of_standby {
+            backend.departure.stands_by()
+        } else {
+            backend.is_ready()
+        }
+    }
+
     fn needs_probe(&self, backend: &Backend) -> bool {
         let task = &backend.evidence;
         let is_in_doubt = {
             let findings = lock(&task.slow_path);
             findings.doubtful > 0 || findings.awaits_recovery
         };
-        backend.is_ready() && (self.service().is_watched() || task.is_on_probation() || is_in_doubt)
+        self.is_for(backend)
+            && (self.service().is_watched() || task.is_on_probation() || is_in_doubt)
     }
 
     async fn keep_probing(self: Arc<Self>, backend: Arc<Backend>) {
         while self.needs_probe(&backend) {
             let started = Instant::now();
             let withdrawn = async {
-                while backend.is_ready() {
+                while self.is_for(&backend) {
                     sleep(POLL_INTERVAL).await;
                 }
             };
@@ -135,48 +140,26 @@ impl FrontPage {
     }
 
     async fn probe(&self, backend: &Backend) -> Outcome {
-        let _wait = backend.evidence.begin_wait(None);
-        let Ok(Some(mut response)) = timeout(TIMEOUT, self.send(backend)).await else {
-            return Outcome::Unanswered;
-        };
+        let task = &backend.evidence;
+        let _wait = task.begin_wait(None);
+        let mut cookies = lock(&task.slow_path).cookies.clone();
+        let fetched = self.location.fetch(backend, &self.target, &mut cookies);
+        let page = fetched.await;
 
-        let mut body = Pin::new(response.body_mut());
-        let read = async {
-            while let Some(Ok(_)) = poll_fn(|context| body.as_mut().poll_frame(context)).await {}
-        };
-        // The status is the answer, also if the body is long.
-        let _ = timeout(BODY_TIMEOUT, read).await;
-
-        match response.status().as_u16() {
-            ..500 => Outcome::Good,
-            502..=504 => Outcome::Unanswered,
-            _ => Outcome::Failed,
+        let mut findings = lock(&task.slow_path);
+        findings.cookies = cookies;
+        if self.is_compared {
+            findings.answers.page = page;
         }
-    }
 
-    async fn send(&self, backend: &Backend) -> Option<Response<Incoming>> {
-        let scheme = |is_secure| if is_secure { "https" } else { "http" };
-        let protocol = self.target.protocol;
-        let path = if self.target.site.options.strip_prefix {
-            "/"
-        } else {
-            &self.path
-        };
-        let request = if protocol.is_http2() {
-            let scheme = scheme(protocol.has_tls());
-            Request::get(format!("{scheme}://{}{path}", self.host))
-        } else {
-            Request::get(path).header(HOST, &self.host)
-        };
-        let request = request
-            .header(USER_AGENT, "mini-probe")
-            .header(ACCEPT, "*/*")
-            .header("x-forwarded-host", &self.host)
-            .header("x-forwarded-proto", scheme(self.is_secure))
-            .body(Upload::Empty);
-
-        let mut sender = upstream::open_new(backend, &self.target).await.ok()?;
-        sender.send(request.ok()?).await.ok()
+        let is_worse = |page: Page| self.expected.and_then(|old| page.shortfall(old)).is_some();
+        match page {
+            None => Outcome::Unanswered,
+            Some(page) if (502..=504).contains(&page.status) => Outcome::Unanswered,
+            Some(page) if page.status >= 500 || page.is_loop => Outcome::Failed,
+            Some(page) if is_worse(page) => Outcome::Worse,
+            Some(_) => Outcome::Good,
+        }
     }
 
     fn note(&self, backend: &Backend, outcome: Outcome) {
@@ -195,6 +178,7 @@ impl FrontPage {
             }
             Outcome::Failed => findings.answers.failed_probes += 1,
             Outcome::Unanswered => findings.answers.unanswered_probes += 1,
+            Outcome::Worse => findings.answers.worse_probes += 1,
         }
 
         if outcome != Outcome::Good && self.should_work() {
@@ -210,7 +194,7 @@ impl FrontPage {
         let service = self.service();
         let visit = Visit {
             method: &Method::GET,
-            path: &self.path,
+            path: &self.location.path,
             query: None,
             visitor: IpAddr::from(Ipv4Addr::UNSPECIFIED).into(),
             fingerprint: None,

@@ -151,7 +151,8 @@ impl State {
                     known.unwrap_or_else(|| Arc::new(Backend::new(wanted, self.workers.count())));
                 if wanted.ready {
                     let counters = self.counters.entry(route.service.clone()).or_default();
-                    backend.evidence.admit(&counters.evidence);
+                    let has_baseline = route.expected_page.is_some();
+                    backend.evidence.admit(&counters.evidence, has_baseline);
                 }
                 backend.set_ready(wanted.ready);
                 backend.set_tier(wanted.tier);
@@ -218,6 +219,8 @@ impl State {
         let counted: BTreeSet<_> = routes().map(traffic_key).collect();
         self.traffic.retain(|key, _| counted.contains(key));
         self.config = config;
+        // Sites that lead to the same port of a task share one prober, which the first one gets.
+        self.front_pages.sort_by_key(|page| !page.is_compared);
         self.start_probes();
     }
 
@@ -286,7 +289,11 @@ impl State {
                     .push(Problem::of_route(listener.port, route, &reason.to_string()));
                 continue;
             }
-            let site = self.site(route);
+            let site = if route.is_only_probed {
+                Arc::new(Site::new(route))
+            } else {
+                self.site(route)
+            };
             let counters = self.counters.entry(route.service.clone()).or_default();
             if route.is_standby {
                 continue;
@@ -300,7 +307,9 @@ impl State {
                 .traffic
                 .entry(traffic_key(route))
                 .or_insert_with(|| Arc::new(SiteCounters::new()));
-            traffic.set_maintenance(!route.options.maintenance.is_empty());
+            if !route.is_only_probed {
+                traffic.set_maintenance(!route.options.maintenance.is_empty());
+            }
             let target = Arc::new(Target {
                 service: route.service.clone(),
                 is_changing: files::is_changing(&backends),
@@ -326,6 +335,9 @@ impl State {
             if !route.thumbprint.is_empty() {
                 // Any of the services that share a name can answer.
                 table.add(&names, CHALLENGES, &target);
+            }
+            if route.is_only_probed {
+                continue;
             }
             for host in table.add(&names, &route.path_prefix, &target) {
                 let path = &route.path_prefix;

@@ -14,7 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::Problem;
-use fabric::{Backend, Fabric, Host, IpVersion, Overlay, PublicKey, PublishedPort, Service};
+use fabric::{
+    Backend, Fabric, Host, IpVersion, Overlay, PublicKey, PublishedPort, Service, Standby,
+};
 use model::{
     Endpoint, EndpointState, Network, Peer, PortProtocol, PublishMode, Secret, ServiceEndpoints,
     Slice,
@@ -162,6 +164,7 @@ impl AssignedState {
             peers,
             networks,
             services,
+            callers: BTreeMap::new(),
             silent: silent.map(|(_, host)| host.number).collect(),
         };
         Ok(DesiredNetworkState {
@@ -320,9 +323,17 @@ fn balanced(
         };
         Some((endpoint.task_id.clone(), backend))
     };
+    let sides = service
+        .standby
+        .as_ref()
+        .filter(|side| !side.callers.is_empty());
+    let standby = sides.map(|side| Standby {
+        callers: side.callers.iter().cloned().collect(),
+        backends: side.endpoints.iter().filter_map(backend).collect(),
+        starting: side.starting.iter().filter_map(backend).collect(),
+    });
     let proxied = service
-        .ports
-        .iter()
+        .all_ports()
         .filter(|port| port.mode() == PublishMode::Http);
     let is_reached = networks.contains_key(&service.published_by);
     Service {
@@ -339,6 +350,7 @@ fn balanced(
         backends: service.endpoints.iter().filter_map(backend).collect(),
         starting: service.starting.iter().filter_map(backend).collect(),
         awaits_successor: service.awaits_successor,
+        standby: standby.unwrap_or_default(),
     }
 }
 

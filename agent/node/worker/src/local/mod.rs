@@ -290,10 +290,12 @@ impl Executor for EngineExecutor {
             inner.files.write(&assigned)?;
             inner.names.update(&inner.engine, &id, Transition::Starts);
             let guards = inner.writable_files.update(&inner.engine, &assigned)?;
-            let started = inner
-                .engine
-                .containers()
-                .start(&id, run_spec::stdio(&assigned))?;
+            let enter = |addresses: &[IpAddr]| {
+                let revision = &assigned.revision.id;
+                Ok(inner.programmer.enter(&id, revision, addresses)?)
+            };
+            let containers = inner.engine.containers();
+            let started = containers.start_with(&id, run_spec::stdio(&assigned), &enter)?;
             drop(guards);
 
             for warning in started.warnings {
@@ -387,6 +389,7 @@ impl Executor for EngineExecutor {
         let container = container.map(str::to_owned);
         let remove = move |inner: &Inner| {
             if let Some(container) = container.filter(|id| !inner.is_taken_over(id, &task)) {
+                inner.programmer.leave(&container);
                 logs::archive(&inner.engine, &container);
                 absent(inner.engine.containers().remove(&container, true, true))?;
                 inner

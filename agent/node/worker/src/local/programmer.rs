@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use api::v1::Problem;
 use engine::{Engine, PortMapping};
-use fabric::{Dataplane, Fabric, PublishedPort, open_flows};
+use fabric::{Caller, Dataplane, Fabric, PublishedPort, open_flows};
 use network::resolver::SharedNames;
 
 use super::reservations::{self, Port, PortConflicts, Reservations};
@@ -26,6 +26,8 @@ pub(super) struct NetworkProgrammer {
 #[derive(Default)]
 struct State {
     dataplane: Option<Dataplane>,
+    /// The tasks that have started before the dataplane was opened, by container ID.
+    early_callers: BTreeMap<String, Caller>,
     network_state: Option<Arc<DesiredNetworkState>>,
     /// The programmed names; `None` until this process has written any.
     names: Option<SharedNames>,
@@ -114,6 +116,45 @@ impl NetworkProgrammer {
         Ok(holders)
     }
 
+    /// Tells the dataplane the revision of a container whose process is about to start.
+    pub(super) fn enter(
+        &self,
+        container: &str,
+        revision: &str,
+        addresses: &[IpAddr],
+    ) -> network::Result<()> {
+        // The IPv6 addresses are derived from these.
+        let addresses = addresses.iter().filter_map(|address| match address {
+            IpAddr::V4(address) => Some(*address),
+            IpAddr::V6(_) => None,
+        });
+        let caller = Caller {
+            revision: revision.to_owned(),
+            addresses: addresses.collect(),
+        };
+
+        let mut state = self.state();
+        match &mut state.dataplane {
+            Some(dataplane) => dataplane.enter(container, caller),
+            None => {
+                state.early_callers.insert(container.to_owned(), caller);
+                Ok(())
+            }
+        }
+    }
+
+    /// Tells the dataplane that a container has ended.
+    pub(super) fn leave(&self, container: &str) {
+        let mut state = self.state();
+        state.early_callers.remove(container);
+        if let Some(dataplane) = &mut state.dataplane
+            && let Err(error) = dataplane.leave(container)
+        {
+            // The next change or resync repairs the kernel's table.
+            tracing::warn!(container, %error, "can't remove a task's address from its side");
+        }
+    }
+
     /// Stops routing to a task. See [`Executor::withdraw`](crate::Executor::withdraw).
     pub(super) fn withdraw(&self, task: &str) -> Result<(), Failure> {
         let mut state = self.state();
@@ -175,6 +216,9 @@ impl State {
             Some(dataplane) => dataplane,
             none => none.insert(opened(&programmer.engine, &programmer.tunnel)?),
         };
+        for (container, caller) in std::mem::take(&mut self.early_callers) {
+            dataplane.enter(&container, caller)?;
+        }
         let effective = effective(fabric, &taken.foreign);
         let applied = dataplane.program(&effective);
         let problems = left_out(dataplane);
@@ -223,7 +267,11 @@ impl State {
             Some(dataplane) => dataplane,
             None => opened(engine, tunnel)?,
         };
-        *self = State::default();
+        *self = State {
+            // A task may have started since the last network was removed.
+            early_callers: std::mem::take(&mut self.early_callers),
+            ..State::default()
+        };
         dataplane.remove()?;
         Ok(())
     }
@@ -320,6 +368,7 @@ mod tests {
             networks: BTreeMap::new(),
             services: [("web".to_owned(), service)].into(),
             silent: BTreeSet::new(),
+            callers: BTreeMap::new(),
         };
         let foreign = [(Protocol::Tcp, 80), (Protocol::Udp, 81)];
         let foreign = foreign.map(|port| (port, "process 1 (init)".to_owned()));

@@ -104,6 +104,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
             ("t2".to_owned(), backend(2, [10, 9, 2, 2])),
         ]
         .into(),
+        standby: Default::default(),
     };
     let names = NetworkNames {
         network: "front".to_owned(),
@@ -120,6 +121,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
             networks: [(NETWORK.to_owned(), overlay)].into(),
             services: [("s1".to_owned(), service)].into(),
             silent: Default::default(),
+            callers: BTreeMap::new(),
         }),
         names: SharedNames {
             networks: [(NETWORK.to_owned(), names)].into(),

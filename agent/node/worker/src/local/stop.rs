@@ -36,6 +36,7 @@ impl EngineExecutor {
         let id = container.to_owned();
         let wait = move |inner: &Inner| {
             absent(inner.engine.containers().wait(&id))?;
+            inner.programmer.leave(&id);
             inner.forget_files(&id)?;
             inner.names.update(&inner.engine, &id, Transition::Exited);
             inner.look(&id)

@@ -113,6 +113,7 @@ impl SiteTrial {
             return Some(SiteBaseline {
                 site: name.to_owned(),
                 works: true,
+                page: None,
             });
         }
 
@@ -120,6 +121,7 @@ impl SiteTrial {
         (probes.probes() > 0 && probes.unanswered_probes == 0).then(|| SiteBaseline {
             site: name.to_owned(),
             works: probes.failed_probes == 0,
+            page: None,
         })
     }
 

@@ -124,10 +124,16 @@ impl Topology {
                 EventObject::SiteCertificate(_) => {
                     dirty.services.extend(self.publishing.iter().cloned())
                 }
+                EventObject::Deployment(deployment) => {
+                    // Its release says which side of these services is current.
+                    let services = view.services_of(&deployment.stack_id);
+                    dirty
+                        .services
+                        .extend(services.map(|service| service.id.clone()));
+                }
                 EventObject::Config(_)
                 | EventObject::Revision(_)
                 | EventObject::Stack(_)
-                | EventObject::Deployment(_)
                 | EventObject::ClusterImage(_)
                 | EventObject::Alerting(_)
                 | EventObject::Following(_)

@@ -263,7 +263,7 @@ impl Topology {
             let members = self.networks.entry(network.network_id.clone()).or_default();
             members.services.insert(service.id.clone());
         }
-        if !current.object.ports.is_empty() {
+        if current.object.all_ports().next().is_some() {
             self.publishing.insert(service.id.clone());
         }
         self.services.insert(service.id.clone(), current);
@@ -292,7 +292,7 @@ impl Topology {
         let mut secrets = BTreeSet::new();
         for known in published {
             networks.insert(known.object.published_by.clone());
-            let mut ports = known.object.ports.iter();
+            let mut ports = known.object.all_ports();
             if ports.any(|port| port.mode() == PublishMode::Http) {
                 secrets.extend(secrets_of(&known.object));
             }
@@ -305,8 +305,11 @@ impl Topology {
 
 /// Names of the secrets that the HTTP ingress needs for a service.
 fn secrets_of(service: &ServiceEndpoints) -> impl Iterator<Item = String> {
-    let options = service.options.iter();
-    options
+    let of_standby = service.standby.iter().flat_map(|side| &side.options);
+    service
+        .options
+        .iter()
+        .chain(of_standby)
         .filter(|(name, _)| model::http::names_secret(name))
         .map(|(_, secret)| secret.clone())
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
@@ -48,9 +48,17 @@ pub struct Started {
     pub warnings: Vec<String>,
 }
 
+/// Is called with the addresses of a container before its process starts. An error ends the start.
+pub(crate) type OnConnected<'a> = &'a dyn Fn(&[IpAddr]) -> Result<()>;
+
 /// Starts a container; one that runs already stays as it is. If a stop has begun, that is
 /// finished first.
-pub(crate) fn start(base: &Base, name: &str, stdio: Stdio) -> Result<Started> {
+pub(crate) fn start(
+    base: &Base,
+    name: &str,
+    stdio: Stdio,
+    on_connected: OnConnected<'_>,
+) -> Result<Started> {
     let layout = &base.layout;
     let found = records::find(layout, name)?;
     let _operation = turn_stop_into_restart(base, &found)?;
@@ -77,7 +85,14 @@ pub(crate) fn start(base: &Base, name: &str, stdio: Stdio) -> Result<Started> {
         return started(base, record, attach, Vec::new());
     }
 
-    let (attach, warnings) = start_locked(base, &mut state, StartedBy::Person, stdio, volumes)?;
+    let (attach, warnings) = start_locked(
+        base,
+        &mut state,
+        StartedBy::Person,
+        stdio,
+        volumes,
+        on_connected,
+    )?;
     drop(lock);
     started(base, record, attach, warnings)
 }
@@ -177,7 +192,8 @@ fn start_if(
     let mut state = remove::open_state(base, &record)?;
     let mut result = Ok(());
     if is_wanted(&state)? {
-        result = start_locked(base, &mut state, by, Stdio::Detached, volumes).map(drop);
+        result =
+            start_locked(base, &mut state, by, Stdio::Detached, volumes, &|_| Ok(())).map(drop);
     }
     restart::attend(base, id)?;
     result
@@ -190,12 +206,13 @@ fn start_locked(
     by: StartedBy,
     stdio: Stdio,
     volumes: Result<PreparedVolumes>,
+    on_connected: OnConnected<'_>,
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
     let record = state.record;
     // The end of the last run may still be tidied up, or its tidying was killed.
     let started = remove::end_run(base, state)
         .and(volumes)
-        .and_then(|volumes| run_once(base, state, by, stdio, volumes));
+        .and_then(|volumes| run_once(base, state, by, stdio, volumes, on_connected));
     match &started {
         Ok((client, _)) => {
             if client.is_some() {
@@ -259,6 +276,7 @@ fn run_once(
     by: StartedBy,
     stdio: Stdio,
     mut volumes: PreparedVolumes,
+    on_connected: OnConnected<'_>,
 ) -> Result<(Option<AttachClient>, Vec<String>)> {
     let layout = &base.layout;
     let record = state.record;
@@ -285,6 +303,7 @@ fn run_once(
     let record = &links::apply(base, record)?;
     let mut inherited = std::mem::take(&mut volumes.descriptors);
     let (mut network, namespaces) = namespaces::set_up(base, record, &mut inherited)?;
+    on_connected(&network.addresses)?;
     let files = write_files(base, record, &network)?;
     write_spec(
         base,

@@ -5,6 +5,7 @@ mod changes;
 mod ipv6;
 mod reach;
 mod reuse;
+mod sides;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};

@@ -250,6 +250,7 @@ fn fabric_of(count: u32, networks: &[(&str, &str)]) -> Fabric {
             .collect(),
         services: BTreeMap::new(),
         silent: Default::default(),
+        callers: BTreeMap::new(),
     }
 }
 

@@ -396,6 +396,7 @@ fn fabrics() -> impl Strategy<Value = Fabric> {
         ports,
         published_by: "front".to_owned(),
         backends,
+        standby: Default::default(),
     });
     let services = proptest::collection::btree_map("[a-d]", service, 0..4);
     let bridges = proptest::collection::vec(any::<bool>(), 3);

@@ -1,0 +1,230 @@
+//! Fetches the front page from one task as a browser would: with redirects and cookies.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::time::Duration;
+
+use http::header::{ACCEPT, CONTENT_TYPE, COOKIE, HOST, LOCATION, SET_COOKIE, USER_AGENT};
+use http::{HeaderMap, Request, Response, Uri};
+use hyper::body::{Body, Incoming};
+use model::http::Page;
+use tokio::time::timeout;
+
+use crate::backend::{Backend, Target};
+use crate::config::Route;
+use crate::proxy::upstream;
+use crate::upload::Upload;
+
+/// How long a task has for the head of each answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the body of an HTML page is read.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long another body is read. It may be an endless stream, but many servers log an error if
+/// their client leaves before the end.
+const BODY_TIMEOUT: Duration = Duration::from_millis(200);
+const MAX_BODY_BYTES: usize = 2 << 20;
+const MAX_REDIRECTS: usize = 10;
+const MAX_COOKIES: usize = 32;
+
+/// Where the front page of a site is, for its visitors.
+#[derive(Debug)]
+pub(super) struct Location {
+    host: String,
+    pub(super) path: String,
+    /// Whether visitors reach it by HTTPS.
+    is_secure: bool,
+    /// Whether the tasks get requests without the site's path.
+    strips_path: bool,
+}
+
+/// The cookies that one task has set, by name. Without them, some applications would store a new
+/// session for each probe.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Cookies(BTreeMap<String, String>);
+
+impl Location {
+    pub(super) fn of(route: &Route, has_tls: bool) -> Location {
+        let host = route.hosts.first().map_or("localhost", String::as_str);
+        Location {
+            host: host.replace('*', "www"),
+            path: route.path_prefix.clone(),
+            is_secure: has_tls || route.tls_port.is_some(),
+            strips_path: route.options.strip_prefix,
+        }
+    }
+
+    /// Returns the page that a visitor would end at; `None` if the task doesn't answer.
+    pub(super) async fn fetch(
+        &self,
+        backend: &Backend,
+        target: &Target,
+        cookies: &mut Cookies,
+    ) -> Option<Page> {
+        let mut path = self.path.clone();
+        let mut redirects = 0;
+        loop {
+            let sent = self.send(backend, target, &path, cookies);
+            let mut response = timeout(TIMEOUT, sent).await.ok()??;
+            cookies.remember(response.headers());
+            let page = read(&mut response).await;
+
+            let location = response.headers().get(LOCATION);
+            let next = location
+                .filter(|_| response.status().is_redirection())
+                .and_then(|location| self.follow(&path, location.to_str().ok()?));
+            match next {
+                Some(next) if redirects < MAX_REDIRECTS => path = next,
+                _ => {
+                    let is_loop = next.is_some();
+                    return Some(Page { is_loop, ..page });
+                }
+            }
+            redirects += 1;
+        }
+    }
+
+    /// Returns the path to which a redirect leads; `None` if it leaves the site.
+    fn follow(&self, from: &str, location: &str) -> Option<String> {
+        let location = location.split('#').next()?;
+        let path = if location.contains("://") && !location.starts_with('/') {
+            let uri: Uri = location.parse().ok()?;
+            // The tasks may be behind another proxy that has TLS, so another scheme is no loop.
+            let is_own = uri.host()?.eq_ignore_ascii_case(&self.host)
+                && uri.scheme_str()? == scheme(self.is_secure);
+            is_own.then(|| uri.path_and_query())??.to_string()
+        } else if location.starts_with("//") {
+            return None;
+        } else if location.starts_with('/') {
+            location.to_owned()
+        } else {
+            let from = from.split('?').next()?;
+            if location.starts_with('?') {
+                format!("{from}{location}")
+            } else {
+                let (directory, _) = from.rsplit_once('/')?;
+                format!("{directory}/{}", location.trim_start_matches("./"))
+            }
+        };
+
+        self.below_site(&path).is_some().then_some(path)
+    }
+
+    /// Returns the rest of a path after that of the site; `None` if it belongs to another site.
+    fn below_site<'a>(&self, path: &'a str) -> Option<&'a str> {
+        let rest = path.strip_prefix(self.path.trim_end_matches('/'))?;
+        (rest.is_empty() || rest.starts_with(['/', '?'])).then_some(rest)
+    }
+
+    async fn send(
+        &self,
+        backend: &Backend,
+        target: &Target,
+        path: &str,
+        cookies: &Cookies,
+    ) -> Option<Response<Incoming>> {
+        let path = if self.strips_path {
+            format!("/{}", self.below_site(path)?.trim_start_matches('/'))
+        } else {
+            path.to_owned()
+        };
+        let protocol = target.protocol;
+        let mut request = if protocol.is_http2() {
+            let scheme = scheme(protocol.has_tls());
+            Request::get(format!("{scheme}://{}{path}", self.host))
+        } else {
+            Request::get(path).header(HOST, &self.host)
+        };
+        if let Some(cookies) = cookies.header() {
+            request = request.header(COOKIE, cookies);
+        }
+        let request = request
+            .header(USER_AGENT, "mini-probe")
+            .header(ACCEPT, "*/*")
+            .header("x-forwarded-host", &self.host)
+            .header("x-forwarded-proto", scheme(self.is_secure))
+            .body(Upload::Empty);
+
+        let mut sender = upstream::open_new(backend, target).await.ok()?;
+        sender.send(request.ok()?).await.ok()
+    }
+}
+
+fn scheme(is_secure: bool) -> &'static str {
+    if is_secure { "https" } else { "http" }
+}
+
+async fn read(response: &mut Response<Incoming>) -> Page {
+    let content_type = response.headers().get(CONTENT_TYPE);
+    let is_html = content_type.is_some_and(|value| value.as_bytes().starts_with(b"text/html"));
+    let limit = if is_html { PAGE_TIMEOUT } else { BODY_TIMEOUT };
+
+    let mut bytes = Vec::new();
+    let mut body = Pin::new(response.body_mut());
+    let is_whole = timeout(limit, async {
+        // A body that breaks off has ended too, and is judged by what it has.
+        while let Some(Ok(frame)) = poll_fn(|context| body.as_mut().poll_frame(context)).await {
+            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+            if bytes.len() > MAX_BODY_BYTES {
+                return false;
+            }
+        }
+        true
+    })
+    .await;
+
+    Page::of(response.status().as_u16(), &bytes, is_whole == Ok(true))
+}
+
+impl Cookies {
+    fn remember(&mut self, headers: &HeaderMap) {
+        let pairs = headers.get_all(SET_COOKIE).iter().filter_map(|header| {
+            let pair = header.to_str().ok()?.split(';').next()?;
+            pair.trim().split_once('=')
+        });
+        for (name, value) in pairs {
+            if self.0.len() < MAX_COOKIES || self.0.contains_key(name) {
+                self.0.insert(name.to_owned(), value.to_owned());
+            }
+        }
+    }
+
+    fn header(&self) -> Option<String> {
+        let pairs: Vec<String> = self
+            .0
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        (!pairs.is_empty()).then(|| pairs.join("; "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redirect_is_followed_only_within_the_site() {
+        let site = Location {
+            host: "shop.test".to_owned(),
+            path: "/wiki".to_owned(),
+            is_secure: true,
+            strips_path: false,
+        };
+        for (location, expected) in [
+            ("/wiki/Main?a=1#top", Some("/wiki/Main?a=1")),
+            ("https://Shop.test:8443/wiki/", Some("/wiki/")),
+            ("/wiki/in?to=https://a/", Some("/wiki/in?to=https://a/")),
+            ("login", Some("/wiki/old/login")),
+            ("?page=2", Some("/wiki/old/page?page=2")),
+            ("/wikipedia", None),
+            ("/", None),
+            ("http://shop.test/wiki/", None),
+            ("https://login.test/wiki/", None),
+            ("//login.test/wiki/", None),
+        ] {
+            let next = site.follow("/wiki/old/page?x", location);
+            assert_eq!(next.as_deref(), expected, "{location}");
+        }
+    }
+}
