@@ -119,6 +119,7 @@ impl<'a> ReplacementCheck<'a> {
             let working = |site: &String| SiteBaseline {
                 site: site.clone(),
                 works: true,
+                page: None,
             };
             proof.baseline = proof.sites.iter().map(working).collect();
         }

@@ -139,11 +139,19 @@ pub fn wait_for(
                 })) => {
                     view.stops.note(tasks);
                     silent_since = None;
-                    if !matches!(standing, WaitState::Ended(WaitOutcome::Replaced(_))) {
+                    // The services are then those of another deployment.
+                    let is_other = match standing {
+                        WaitState::Ended(WaitOutcome::Replaced(_)) => true,
+                        WaitState::Ended(WaitOutcome::RolledBack(_)) => !view.live,
+                        _ => false,
+                    };
+                    if !is_other {
                         view.show(&progress, begun.elapsed());
                     }
                     let assessment = assess(&progress);
                     match assessment.phase {
+                        // No event announces the next phase either.
+                        _ if progress.release.is_some() => longest = RECORD_INTERVAL,
                         Phase::InProgress => {}
                         Phase::Unproven => longest = longest.min(progress.unproven()),
                         _ => longest = RECORD_INTERVAL,
@@ -196,11 +204,15 @@ pub fn wait_for(
 /// The outcome, if it is known. A record decides it; the services only add details to a failure.
 fn end(standing: WaitState, assessment: &Assessment) -> Option<WaitOutcome> {
     match (standing, live_end(assessment)) {
-        (WaitState::Live, live)
-        | (WaitState::Pending, live @ Some(WaitOutcome::Held(_)))
-        | (WaitState::Ended(WaitOutcome::Failed(_)), live @ Some(WaitOutcome::Failed(_)))
-        | (WaitState::Ended(WaitOutcome::RolledBack(_)), live @ Some(WaitOutcome::RolledBack(_))) => {
-            live
+        (WaitState::Live, live) | (WaitState::Pending, live @ Some(WaitOutcome::Held(_))) => live,
+        (WaitState::Ended(WaitOutcome::Failed(recorded)), Some(WaitOutcome::Failed(live))) => {
+            let is_new = |reason: &String| {
+                let (_, why) = reason.split_once(": ").unwrap_or_default();
+                !live.iter().any(|known| known.contains(why))
+            };
+            let mut reasons: Vec<String> = recorded.into_iter().filter(is_new).collect();
+            reasons.extend(live);
+            Some(WaitOutcome::Failed(reasons))
         }
         (WaitState::Pending, _) => None,
         (WaitState::Ended(recorded), _) => Some(recorded),
@@ -321,7 +333,7 @@ impl ProgressView {
             let lines = tree::lines(progress, passed, rows, columns);
             print_stderr(&self.screen.redraw(&lines, columns));
         } else {
-            let lines = self.plain.lines(progress);
+            let lines = self.plain.lines(progress, passed);
             print_stderr(
                 &lines
                     .iter()

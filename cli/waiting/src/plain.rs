@@ -2,10 +2,14 @@
 //! Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use model::RolloutState;
 
 use crate::progress::{Progress, ServiceProgress};
+
+/// The ordinary waits of a release are only worth a line after this time.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What was printed already.
 #[derive(Debug, Default)]
@@ -14,12 +18,28 @@ pub(crate) struct PlainOutput {
     states: BTreeMap<String, &'static str>,
     /// Printed problems by service, without times and counts.
     problems: BTreeSet<(String, String)>,
+    /// The printed lines about the release.
+    release_lines: BTreeSet<String>,
 }
 
 impl PlainOutput {
-    /// The lines that are new.
-    pub(crate) fn lines(&mut self, now: &Progress) -> Vec<String> {
+    /// The lines that are new, after the command has waited for the time that has `passed`.
+    pub(crate) fn lines(&mut self, now: &Progress, passed: Duration) -> Vec<String> {
         let mut lines = Vec::new();
+        let is_slow = passed >= PATIENCE;
+        if let Some(release) = &now.release {
+            let message = Some(release.message.as_str()).filter(|text| is_slow && !text.is_empty());
+            for line in release.activity.into_iter().chain(message) {
+                if self.release_lines.insert(line.to_owned()) {
+                    lines.push(line.to_owned());
+                }
+            }
+            if release.is_undone {
+                return lines;
+            }
+        }
+
+        let is_joint = now.release.as_ref().is_some_and(|release| release.is_joint);
         for service in &now.services {
             let name = &service.name;
             // Problems of a service that has converged or is being removed are over.
@@ -27,6 +47,7 @@ impl PlainOutput {
                 .problems
                 .iter()
                 .filter(|_| !service.converged && !service.leaving)
+                .filter(|_| is_slow || !is_joint)
             {
                 if self
                     .problems
@@ -35,7 +56,8 @@ impl PlainOutput {
                     lines.push(format!("{name}: {problem}"));
                 }
             }
-            let Some(state) = outcome(service) else {
+            let is_on_its_way = is_joint && service.rollout.is_some_and(RolloutState::moves);
+            let Some(state) = outcome(service).filter(|_| !is_on_its_way) else {
                 self.states.entry(name.clone()).or_insert("");
                 continue;
             };
@@ -103,8 +125,6 @@ fn without(text: &str, is_meant: impl Fn(&str) -> bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use model::{Reason, ReasonKind};
 
     use super::*;
@@ -133,7 +153,11 @@ mod tests {
         let mut plain = PlainOutput::default();
         for (service, expected) in looks {
             let progress = progress(service.clone());
-            assert_eq!(plain.lines(&progress), *expected, "{progress:?}");
+            assert_eq!(
+                plain.lines(&progress, Duration::ZERO),
+                *expected,
+                "{progress:?}"
+            );
         }
     }
 
@@ -211,8 +235,17 @@ mod tests {
             leaving: true,
             ..web(2, &[])
         };
-        assert_eq!(plain.lines(&progress(leaving)), Vec::<String>::new());
-        assert_eq!(plain.lines(&Progress::default()), ["web: removed"]);
-        assert_eq!(plain.lines(&Progress::default()), Vec::<String>::new());
+        assert_eq!(
+            plain.lines(&progress(leaving), Duration::ZERO),
+            Vec::<String>::new()
+        );
+        assert_eq!(
+            plain.lines(&Progress::default(), Duration::ZERO),
+            ["web: removed"]
+        );
+        assert_eq!(
+            plain.lines(&Progress::default(), Duration::ZERO),
+            Vec::<String>::new()
+        );
     }
 }

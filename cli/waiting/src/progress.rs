@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::v1::{ServiceView, StackView, TaskView};
+use model::release::Phase;
 use model::{
-    Cause, Reason, ReasonKind, Rollout, RolloutState, ServiceMode, SuspensionKind, Task, TaskState,
-    Timestamp,
+    Cause, Reason, ReasonKind, Release, Rollout, RolloutState, ServiceMode, SuspensionKind, Task,
+    TaskState, Timestamp,
 };
 
 /// Everything that is shown at one moment.
@@ -16,6 +17,41 @@ pub(crate) struct Progress {
     pub(crate) services: Vec<ServiceProgress>,
     /// Whether everything has converged.
     pub(crate) converged: bool,
+    /// The release of the newest deployment, while it is in progress.
+    pub(crate) release: Option<ReleaseProgress>,
+}
+
+/// How far a release has come.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(crate) struct ReleaseProgress {
+    /// What it does now; `None` if that is not worth a line.
+    pub(crate) activity: Option<&'static str>,
+    /// What it waits for; empty if that is only its tasks.
+    pub(crate) message: String,
+    /// Whether it starts its services together, so that their own progress says little.
+    pub(crate) is_joint: bool,
+    /// Whether it is being undone. Its result will say why.
+    pub(crate) is_undone: bool,
+}
+
+impl ReleaseProgress {
+    fn of(release: &Release) -> ReleaseProgress {
+        let has_sides = release.has_sides();
+        let activity = match release.phase() {
+            Phase::Start if has_sides => Some("starting the new version"),
+            Phase::Prove if has_sides => Some("checking that the new version lasts and answers"),
+            Phase::Watch if has_sides => Some("switched to the new version; the old one stands by"),
+            Phase::Confirm => Some("stopping the old version, and checking the sites again"),
+            Phase::Abort => Some("undoing the release"),
+            _ => None,
+        };
+        ReleaseProgress {
+            activity,
+            message: release.message.clone(),
+            is_undone: release.phase() == Phase::Abort,
+            is_joint: !release.members.is_empty() && release.rolls_because.is_none(),
+        }
+    }
 }
 
 /// A service.
@@ -95,6 +131,16 @@ pub(crate) fn of_stack(
         title: format!("{}  deployment {}", stack.name, stack.deployment),
         services,
         converged: view.converged,
+        release: view
+            .deployments
+            .iter()
+            .find_map(|deployment| {
+                deployment
+                    .release
+                    .as_ref()
+                    .filter(|_| deployment.is_pending())
+            })
+            .map(ReleaseProgress::of),
     }
 }
 
@@ -116,6 +162,7 @@ pub(crate) fn of_service(
     };
     Progress {
         title: String::new(),
+        release: None,
         converged: progress.converged,
         services: vec![ServiceProgress {
             concerned,

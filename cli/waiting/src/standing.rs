@@ -45,20 +45,15 @@ pub(crate) fn of_deployment(view: &StackView, own: &OwnDeployment) -> WaitState 
         DeploymentOutcome::Failed => WaitOutcome::Failed(reasons),
         DeploymentOutcome::RequestsFailed => {
             let stack = &record.spec.name;
-            reasons.push(format!(
-                "check the ports and HTTP rules, or use `minictl stack rollback {stack}`"
-            ));
+            let mut deployments = view.deployments.iter();
+            reasons.push(if deployments.any(Deployment::has_worked) {
+                format!("check the ports and HTTP rules, or use `minictl stack rollback {stack}`")
+            } else {
+                "check the ports and HTTP rules; the stack keeps running".to_owned()
+            });
             WaitOutcome::Failed(reasons)
         }
-        DeploymentOutcome::RolledBack => {
-            if record.spec.services.len() > 1 {
-                let stack = &record.spec.name;
-                reasons.push(format!(
-                    "services that have not failed keep their new version; `minictl stack rollback {stack}` returns those too"
-                ));
-            }
-            WaitOutcome::RolledBack(reasons)
-        }
+        DeploymentOutcome::RolledBack => WaitOutcome::RolledBack(reasons),
         DeploymentOutcome::Replaced => WaitOutcome::Replaced(reasons),
         DeploymentOutcome::Pending => {
             WaitOutcome::Replaced(vec![format!("replaced by deployment {}", own.number + 1)])

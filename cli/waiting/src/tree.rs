@@ -19,8 +19,13 @@ pub(crate) fn lines(
     let whole = draw(&progress.services.iter().collect::<Vec<_>>(), SHOWN);
     let head = (!progress.title.is_empty()).then(|| {
         let done = progress.services.iter().filter(|service| service.converged);
+        let activity = progress.release.as_ref().and_then(|release| {
+            let message = Some(release.message.as_str()).filter(|text| !text.is_empty());
+            message.or(release.activity)
+        });
+        let activity = activity.map_or_else(String::new, |text| format!("  {text}"));
         format!(
-            "{}  {}/{} services  {}",
+            "{}  {}/{} services  {}{activity}",
             progress.title,
             done.count(),
             progress.services.len(),
@@ -172,6 +177,7 @@ mod tests {
             title: "blog  deployment 3".to_owned(),
             services: vec![db, web],
             converged: false,
+            release: None,
         }
     }
 

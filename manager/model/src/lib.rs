@@ -34,6 +34,7 @@ mod port;
 pub mod readiness;
 pub mod reason;
 pub mod release;
+mod release_data;
 pub mod restart;
 pub mod retention;
 pub mod rollout;
@@ -48,6 +49,7 @@ pub mod suspension;
 pub mod task;
 pub mod template;
 mod triggers;
+mod update;
 pub mod volume;
 pub mod wire;
 
@@ -87,15 +89,17 @@ pub use placement::{Placement, Platform, SpreadPreference};
 pub use port::{HostIpError, PortProtocol, PortSpec, PublishMode};
 pub use readiness::{ExpectedPorts, Listening};
 pub use reason::{Reason, ReasonKind};
-pub use release::{PendingSnapshot, ReleaseSnapshot, ServiceRelease, SkippedRun, SnapshotStage};
+pub use release::Release;
+pub use release_data::{
+    PendingSnapshot, ReleaseSnapshot, ServiceRelease, SkippedRun, SnapshotStage,
+};
 pub use retention::DiskRetention;
 pub use rollout::{Rollout, RolloutState, SiteBaseline, TrialProgress};
 pub use secret::{Secret, SecretSpec};
 pub use service::{
-    Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec, FailureAction, GateSpec,
-    Global, GlobalJob, OneOff, Replicated, ReplicatedJob, ResourceSpec, RestartCondition,
-    RestartPolicy, Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec, TaskSpec,
-    UpdateConfig, UpdateOrder, VirtualAddress,
+    Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec, GateSpec, Global,
+    GlobalJob, OneOff, Replicated, ReplicatedJob, ResourceSpec, RestartCondition, RestartPolicy,
+    Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec, TaskSpec, VirtualAddress,
 };
 pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
@@ -105,6 +109,7 @@ pub use storage::{NodeStorage, ProjectSite};
 pub use suspension::{KeptContainer, Suspension, SuspensionKind};
 pub use task::{Cause, Health, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};
 pub use triggers::{JobSchedule, NotManual, Triggers};
+pub use update::{FailureAction, UpdateConfig, UpdateOrder};
 pub use volume::{
     BackupAccess, BackupResult, OperationKind, OperationPhase, StepReport, StoredAttempt,
     StoredBackup, StoredOverride, Volume, VolumeOperation, VolumeOrders, VolumePolicy,

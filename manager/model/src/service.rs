@@ -8,7 +8,7 @@ use crate::triggers::Triggers;
 use crate::{
     Autoscale, Autoscaled, ComposeNaming, ContainerSpec, GateWait, Hook, Latch, Meta,
     NetworkAttachment, NodeAttachment, Placement, PortSpec, PreStart, Resources, Rollout, Share,
-    ShareKind,
+    ShareKind, UpdateConfig,
 };
 
 /// A service: its specification, and the managers' state of it.
@@ -430,63 +430,6 @@ impl ServiceMode {
             ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob(_)
         )
     }
-}
-
-impl UpdateConfig {
-    /// The default for updates and rollbacks.
-    pub fn one_by_one() -> UpdateConfig {
-        UpdateConfig {
-            parallelism: 1,
-            ..UpdateConfig::default()
-        }
-    }
-}
-
-/// How an update or a rollback is rolled out.
-#[derive(Clone, Copy, PartialEq, prost::Message)]
-pub struct UpdateConfig {
-    /// How many slots are updated at once; 0 for all.
-    #[prost(uint64, tag = "1")]
-    pub parallelism: u64,
-    /// The pause between two batches.
-    #[prost(uint64, tag = "2")]
-    pub delay_ms: u64,
-    /// What is done when too many fail.
-    #[prost(enumeration = "FailureAction", tag = "3")]
-    pub failure_action: i32,
-    /// How long a new task is monitored for failures; 0 for 5 s.
-    #[prost(uint64, tag = "4")]
-    pub monitor_ms: u64,
-    /// The maximum ratio of failed slots, from 0 to 1.
-    #[prost(double, tag = "5")]
-    pub max_failure_ratio: f64,
-    /// Whether the old task stops first, or the new one starts first.
-    #[prost(enumeration = "UpdateOrder", tag = "6")]
-    pub order: i32,
-}
-
-/// What is done when too many tasks of an update fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
-#[repr(i32)]
-pub enum FailureAction {
-    /// It waits for a person.
-    Pause = 0,
-    /// The update continues.
-    Continue = 1,
-    /// The service returns to what it was before.
-    Rollback = 2,
-}
-
-/// The order in which an update stops the old task and starts the new one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
-#[repr(i32)]
-pub enum UpdateOrder {
-    /// Start-first if the service takes connections, and has no host ports and no writable volumes.
-    Auto = 0,
-    /// The new task starts and becomes ready before the old one stops.
-    StartFirst = 1,
-    /// The old task stops before the new one starts.
-    StopFirst = 2,
 }
 
 /// How a service is reached.

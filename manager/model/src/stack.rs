@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{ConfigSpec, Meta, NetworkSpec, ReleaseSnapshot, SecretSpec, ServiceSpec};
+use crate::{ConfigSpec, Meta, NetworkSpec, Release, ReleaseSnapshot, SecretSpec, ServiceSpec};
 
 /// A stack.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -85,6 +85,12 @@ pub struct Deployment {
     /// The snapshots that this rollback has yet to restore. Its services rest until then.
     #[prost(message, repeated, tag = "32")]
     pub restores: Vec<ReleaseSnapshot>,
+    /// Its release, until the last task of the version that has lost was told to stop.
+    #[prost(message, optional, tag = "33")]
+    pub release: Option<Release>,
+    /// The full name of the service that has made it fail; empty if none has.
+    #[prost(string, tag = "34")]
+    pub failed_service: String,
 }
 
 /// The result of a deployment.
@@ -93,13 +99,13 @@ pub struct Deployment {
 pub enum DeploymentOutcome {
     /// The result is not known yet.
     Pending = 0,
-    /// Its tasks work, and the tasks that they replace are gone.
+    /// Its tasks work, and its sites answer.
     Succeeded = 1,
     /// A service won't run without a change.
     Failed = 2,
     /// Its tasks run, but the requests to one of its sites fail.
     RequestsFailed = 3,
-    /// A service has returned to an earlier revision.
+    /// Its release has failed, and was undone.
     RolledBack = 4,
     /// A later deployment or command came before the result was known.
     Replaced = 5,
@@ -183,6 +189,12 @@ pub struct StackSpec {
     /// Whether a request leaves the settings of existing services as they are (`--no-recreate`).
     #[prost(bool, tag = "92")]
     pub keeps_existing: bool,
+    /// The `--monitor` of a request, in milliseconds, which replaces that of all services.
+    #[prost(uint64, optional, tag = "93")]
+    pub monitor_ms: Option<u64>,
+    /// Whether a request replaces tasks one by one and pauses at a failure, as Swarm does.
+    #[prost(bool, tag = "94")]
+    pub rolls_like_swarm: bool,
 }
 
 /// The services that a deployment starts.

@@ -32,8 +32,8 @@
 //!   moves, replicas and backups. `pod`: services that share a namespace or volumes.
 //! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers.
 //!   [`endpoints`]: where the tasks of services are reached.
-//! - [`stack`]: deployments and removals of stacks. [`autoscale`]: changes of the number of
-//!   replicas.
+//! - [`stack`]: deployments, their releases, and removals of stacks. `sides`: what a release asks
+//!   of each service. [`autoscale`]: changes of the number of replicas.
 //! - [`images`]: which nodes keep an image that was pushed to the cluster, and who downloads a
 //!   layer from whom.
 //!
@@ -68,7 +68,7 @@
 //! ```
 //!
 //! - **`stack up` only watches.** It asks for the stack (`GetStack`) whenever a task, a service or
-//!   a stack changes, until the [`stack::OutcomeTracker`] has recorded the result of its
+//!   a stack changes, until the leader ([`stack::Releases`]) has recorded the result of its
 //!   deployment. If you interrupt it, the deployment continues.
 //! - **Revisions.** A task refers to its service and the number of a *revision*, an object that
 //!   never changes. A rollback asks for an older number, and tasks that still have that revision
@@ -136,6 +136,7 @@ pub mod rollout;
 pub mod scheduler;
 pub mod service;
 pub mod shutdown;
+mod sides;
 pub mod stability;
 pub mod stack;
 pub mod status;

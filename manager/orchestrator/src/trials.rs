@@ -4,15 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{ResponseCounts, Rollout, RolloutState, Service, Task, TrialProgress};
+use model::{Rollout, RolloutState, Service, Task, TrialProgress};
 use spec::Timestamp;
 use store::{Change, View};
 
 pub use crate::acks::TaskResponses;
 use crate::rollout::trial::{Reading, Role, Trial, Verdict};
 use crate::service::listening::takes_connections;
+use crate::service::monitor_of;
 use crate::service::proof::judging_sites;
 use crate::service::slots::{is_runnable, may_live, serves};
+use crate::sides::{self, Part};
 use crate::stack::probed_sites;
 
 /// An old task that has been draining for this long no longer holds up the last check.
@@ -52,20 +54,8 @@ pub fn sites_to_probe(view: &View) -> BTreeSet<String> {
     judged(view)
         .filter(|(_, rollout)| !rests(rollout))
         .flat_map(|(service, _)| judging_sites(view, service).into_keys())
-        .chain(probed_sites(view).map(|site| site.spec.name.clone()))
+        .chain(probed_sites(view))
         .collect()
-}
-
-/// Adds up the counters of the tasks that serve a site; `None` if there are no such tasks.
-pub fn answers_of(view: &View, site: &Service, answers: &TaskResponses) -> Option<ResponseCounts> {
-    let mut sum: Option<ResponseCounts> = None;
-    for task in view.tasks_of(&site.id).filter(|task| serves(view, task)) {
-        let sum = sum.get_or_insert_default();
-        for (_, counters) in answers.get(&task.id).into_iter().flatten() {
-            sum.include(*counters);
-        }
-    }
-    sum
 }
 
 fn rests(rollout: &Rollout) -> bool {
@@ -83,12 +73,7 @@ impl Trials {
             let mut update = earlier
                 .remove(&service.id)
                 .filter(|update| update.started_at == rollout.started_at)
-                .unwrap_or_else(|| Update {
-                    started_at: rollout.started_at,
-                    first_look: now,
-                    trial: Trial::new(&service.spec, &service.spec.name, &sites),
-                    is_last_check: false,
-                });
+                .unwrap_or_else(|| Update::new(view, service, rollout, &sites, now));
             update
                 .trial
                 .record(&readings(view, service, &sites, answers));
@@ -107,6 +92,23 @@ impl Trials {
 }
 
 impl Update {
+    fn new(
+        view: &View,
+        service: &Service,
+        rollout: &Rollout,
+        sites: &BTreeMap<String, u32>,
+        now: Timestamp,
+    ) -> Update {
+        let mut trial = Trial::new(&service.spec, &service.spec.name, sites);
+        trial.set_monitor(monitor_of(view, service));
+        Update {
+            started_at: rollout.started_at,
+            first_look: now,
+            trial,
+            is_last_check: false,
+        }
+    }
+
     /// Returns the rollout with what the last readings have shown.
     fn advance(
         &mut self,
@@ -119,9 +121,18 @@ impl Update {
         let mut next = rollout.clone();
         let waited = now - self.first_look;
         let Some(progress) = &mut next.trial else {
-            next.trial = self.trial.baseline(waited).map(|baseline| TrialProgress {
-                baseline,
-                ..TrialProgress::default()
+            next.trial = self.trial.baseline(waited).map(|mut baseline| {
+                // A release decides itself which pages are compared.
+                if sides::release_of(view, &service.stack_id).is_some() {
+                    for before in &mut baseline {
+                        let site = view.services().named(&before.site);
+                        before.page = site.and_then(|site| Part::of(view, site).expected_page());
+                    }
+                }
+                TrialProgress {
+                    baseline,
+                    ..TrialProgress::default()
+                }
             });
             return next;
         };
@@ -219,7 +230,10 @@ fn readings(
 ) -> Vec<Reading> {
     let mut readings = Vec::new();
     for site in sites.keys().filter_map(|name| view.services().named(name)) {
-        for task in view.tasks_of(&site.id).filter(|task| serves(view, task)) {
+        let part = Part::of(view, site);
+        let is_current =
+            |task: &Task| serves(view, task) && !part.stands_by(task) && !part.is_retired(task);
+        for task in view.tasks_of(&site.id).filter(|task| is_current(task)) {
             let role = if site.id != updated.id {
                 Role::Other
             } else if task.revision == updated.revision {
@@ -227,14 +241,7 @@ fn readings(
             } else {
                 Role::Old
             };
-            for (node_id, answers) in answers.get(&task.id).into_iter().flatten() {
-                readings.push(Reading {
-                    site: site.spec.name.clone(),
-                    source: format!("{node_id}/{}", task.id),
-                    role,
-                    answers: *answers,
-                });
-            }
+            readings.extend(Reading::of_task(site, task, role, answers));
         }
     }
     readings

@@ -69,7 +69,7 @@ fn a_scheduled_job_whose_last_run_failed_is_an_alert() {
 }
 
 #[test]
-fn a_failed_migration_and_a_paused_update_succeed_when_they_are_repeated() {
+fn a_failed_migration_and_a_failed_release_succeed_when_they_are_repeated() {
     let Some(cluster) = manager() else {
         return;
     };
@@ -105,7 +105,7 @@ fn a_failed_migration_and_a_paused_update_succeed_when_they_are_repeated() {
 
     let next = file("127.0.0.1:5000/next:1");
     for _ in 0..2 {
-        up(&cluster, &next).code(1);
+        up(&cluster, &next).code(3);
     }
     cluster
         .on("node1", ["tag", BUSYBOX, "127.0.0.1:5000/next:1"])
@@ -152,6 +152,7 @@ fn a_wrong_key_is_refused_and_an_expiring_certificate_is_an_alert_that_no_rollba
         up(&cluster, &format!("services:
   web:
     <<: *task
+    command: httpd -f
     ports: [{{published: 443, target: 80, mode: http}}]
     deploy: {{update_config: {{monitor: 100ms}}, labels: {{mini.http.tls.certificate: cert, mini.http.tls.key: key}}}}
 secrets: {{cert: {{file: {certificate}.pem}}, key: {{file: {key}.key}}}}

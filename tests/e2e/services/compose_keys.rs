@@ -80,7 +80,7 @@ fn a_pair_with_one_network_survives_an_update_a_failed_update_a_crash_and_a_drai
         comes_back minictl up -d
         prints 'sleep 9998' on app ps
         # A busy node may report the exit late, and it only counts within the monitored time.
-        comes_back code 1 env VPN=false MONITOR=1m minictl up -d
+        comes_back code 3 env VPN=false MONITOR=1m minictl up -d
         minictl up -d
         crash() {{ on vpn 'kill -9 2' || true; }}
         comes_back crash

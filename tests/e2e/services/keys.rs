@@ -13,7 +13,7 @@ const SHOP: &str = "
 services:
   web:
     build: .
-    command: [sh, -c, 'while echo version $V; do sleep 0.2; done']
+    command: [sh, -c, 'httpd; while echo version $V; do sleep 0.2; done']
     init: true
     privileged: ${PRIVILEGED:-false}
     volumes: [data:/data]

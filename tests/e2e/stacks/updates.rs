@@ -91,8 +91,8 @@ fn dependents_stay_when_a_dependency_is_rolled_back() {
     stack.wait_for_state("db", 1, "Running");
     assert_eq!(stack.log_count("up db1"), 2, "the old one is back");
     assert_eq!(stack.log_count("up web2") + stack.log_count("down web1"), 0);
-    let waits = stack.service("web")["Waiting"]["Message"].clone();
-    assert_eq!(waits, "db service_healthy 1/1 (its update was rolled back)");
+    let plan = stack.plan(&version(1, "retries: 2"));
+    plan.ok().prints("nothing would change");
 }
 
 #[test]

@@ -124,8 +124,12 @@ fn both_versions_behind_a_proxy_get_their_files_during_a_canary() {
 }
 
 fn an_old_task_that_is_still_starting_excuses_nothing(shop: &Shop) {
-    release(shop, 1, "deaf", SITE).ok();
     let impatient = format!("{SITE}, x-gate-timeout: 3s");
+    match shop {
+        Shop::Project(_) => drop(release(shop, 1, "deaf", SITE).ok()),
+        // A stack asks its site even after the first deployment, which it keeps.
+        Shop::Stack(_) => has_failed(&release(shop, 1, "deaf", &impatient), "does not answer"),
+    }
     has_failed(&release(shop, 2, "deaf", &impatient), "does not answer");
 
     release(shop, 3, "none", SITE).ok();

@@ -195,6 +195,11 @@ impl Backend {
         self.refusing_since.fetch_min(clock::now(), Relaxed);
     }
 
+    /// Takes back what [`Backend::refused`] has recorded.
+    pub(crate) fn forget_refusal(&self) {
+        self.refusing_since.store(u64::MAX, Relaxed);
+    }
+
     /// Whether it should get requests, but has refused the last connection.
     pub(crate) fn is_refusing(&self) -> bool {
         self.is_ready() && self.refusing_since.load(Relaxed) != u64::MAX
@@ -208,7 +213,7 @@ impl Backend {
     }
 
     pub(crate) fn connected(&self) {
-        self.refusing_since.store(u64::MAX, Relaxed);
+        self.forget_refusal();
         if self.suspect_until.load(Relaxed) != 0 {
             self.suspect_until.store(0, Relaxed);
         }

@@ -118,11 +118,16 @@ fn config(view: &View<'_>, actions: &[(&str, FailureAction)]) -> Result<UpdateCo
     ];
     let order = fields.maybe("order", |view| view.choice(&orders))?;
     let action = fields.maybe("failure_action", |view| view.choice(actions))?;
+    let parallelism = fields.maybe("parallelism", View::number)?;
+    let monitor_ms = fields.maybe("monitor", View::milliseconds)?;
+
     let config = UpdateConfig {
-        parallelism: fields.maybe("parallelism", View::number)?.unwrap_or(1),
+        parallelism: parallelism.unwrap_or(1),
+        is_paced: parallelism.is_some(),
         delay_ms: fields.or_default("delay", View::milliseconds)?,
-        failure_action: action.unwrap_or(FailureAction::Pause) as i32,
-        monitor_ms: fields.or_default("monitor", View::milliseconds)?,
+        failure_action: action.unwrap_or(FailureAction::Auto) as i32,
+        // In the model, 0 stands for the default.
+        monitor_ms: monitor_ms.map_or(0, |monitor_ms| monitor_ms.max(1)),
         max_failure_ratio: fields.or_default("max_failure_ratio", |view| view.read(ratio))?,
         order: order.unwrap_or(UpdateOrder::Auto) as i32,
     };

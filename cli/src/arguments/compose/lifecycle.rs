@@ -35,6 +35,9 @@ pub(crate) struct UpArgs {
     /// Fail if a container is not ready after this many seconds
     #[arg(long, value_name = "SECONDS")]
     pub(crate) wait_timeout: Option<u64>,
+    /// Watch the new tasks of a stack for this long; 0s only waits until they answer
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse_or_seconds)]
+    pub(crate) monitor: Option<std::time::Duration>,
     /// Send your registry credentials to the nodes of a stack; a project always uses them
     #[arg(long)]
     pub(crate) with_registry_auth: bool,

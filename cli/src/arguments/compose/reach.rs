@@ -60,6 +60,7 @@ impl ComposeCommand {
         };
         match self {
             Self::Up(UpArgs {
+                monitor: _,
                 detach: _,
                 wait: _,
                 wait_timeout: _,

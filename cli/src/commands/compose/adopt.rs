@@ -202,7 +202,7 @@ impl Frontend for Command<'_> {
         for warning in &reply.warnings {
             console::warn(warning);
         }
-        let changes = stack::plan::text(&reply.changes);
+        let changes = stack::plan::text(reply);
         self.print(&format!(
             "Project {} becomes a stack:\n{steps}\n{changes}",
             self.name

@@ -108,6 +108,11 @@ pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
 }
 
 pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
+    if args.monitor.is_some() {
+        return Err(Failure::new(
+            "--monitor is only for stacks; in a project, set deploy.update_config.monitor",
+        ));
+    }
     args.create.remove_orphans |= source.removes_orphans()?;
     args.style.separate_stderr = true;
     let (mut project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;

@@ -11,7 +11,8 @@ use crate::registry::Resolve;
 #[command(after_help = "\
 Example: minictl stack deploy -c compose.yaml blog
 
-It is the same as 'stack up --resolve-image always', and has the same exit codes.")]
+It works like 'stack up --resolve-image always', and has the same exit codes. But it replaces tasks one by one, \
+and a task that fails pauses the update instead of undoing it.")]
 pub(crate) struct Args {
     #[command(flatten)]
     pub(super) up: up::Args,
@@ -23,5 +24,6 @@ pub(crate) fn deploy(mut args: Args, invocation: &Invocation) -> Outcome {
         .options
         .resolve_image
         .get_or_insert(Resolve::Always);
+    args.up.rolls_like_swarm = true;
     up::up(&args.up, invocation)
 }

@@ -87,6 +87,8 @@ impl State {
         let mut services = view.services.iter();
         if view.stack.as_ref().is_some_and(|stack| stack.removing) {
             State::Removing
+        } else if view.converged && view.undone {
+            State::RolledBack
         } else if view.converged {
             State::Converged
         } else if !view.failed {

@@ -6,6 +6,7 @@ pub(crate) mod build_or_pull;
 mod config;
 mod deploy;
 pub(crate) mod down;
+mod failure_log;
 pub(crate) mod files;
 pub(crate) mod history;
 mod host_objects;

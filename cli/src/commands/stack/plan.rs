@@ -1,7 +1,7 @@
 //! `minictl stack plan`.
 
-use api::v1::PlannedChange;
 use api::v1::planned_change::What;
+use api::v1::{DeployStackReply, PlannedChange};
 
 use super::source::DeployArgs;
 use super::up::show_plan;
@@ -44,7 +44,8 @@ pub(super) fn exit_code(changes: &[PlannedChange]) -> i32 {
 }
 
 /// The changes, grouped by wave: first everything except services, last the removals.
-pub(crate) fn text(changes: &[PlannedChange]) -> String {
+pub(crate) fn text(plan: &DeployStackReply) -> String {
+    let changes = &plan.changes[..];
     if changes.is_empty() {
         return NO_CHANGES.to_owned();
     }
@@ -68,6 +69,9 @@ pub(crate) fn text(changes: &[PlannedChange]) -> String {
         group(&mut text, &format!("wave {}", place + 1), &of);
     }
     group(&mut text, "last", &going);
+    for line in &plan.release {
+        text.push_str(&format!("{line}\n"));
+    }
     text.push_str(&sum(changes));
     text
 }
@@ -142,14 +146,18 @@ mod tests {
             ),
             change(What::Remove, "service", "blog_old", 0, &[]),
         ];
+        let plan = DeployStackReply {
+            changes: changes.to_vec(),
+            ..DeployStackReply::default()
+        };
         assert_eq!(
-            text(&changes),
+            text(&plan),
             "first:\n  + create network blog_back\nwave 1:\n  + create service blog_db\n  ~ adjust service blog_log\n      \
              replicas: 1 -> 2\nwave 2:\n  ~ update service blog_web\n      image: blog:v1 -> blog:v2\nlast:\n  - remove service \
              blog_old\n2 to create, 1 to update, 1 to adjust without replacing tasks, 1 to remove\n"
         );
         assert_eq!(exit_code(&changes), 2);
-        assert_eq!(text(&[]), "nothing would change\n");
+        assert_eq!(text(&DeployStackReply::default()), "nothing would change\n");
         assert_eq!(exit_code(&[]), 0);
     }
 }

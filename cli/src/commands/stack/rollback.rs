@@ -94,7 +94,7 @@ pub(crate) fn roll_back_and_wait(
     let reply = client.rollback_stack(request.clone())?;
     reply.warnings.iter().for_each(|warning| warn(warning));
     if request.plan {
-        print(&text(&reply.changes))?;
+        print(&text(&reply))?;
         return Ok(exit_code(&reply.changes));
     }
     follow(client, &request.stack, &reply, wait, before)

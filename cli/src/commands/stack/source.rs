@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest};
 use client::Client;
@@ -19,6 +20,9 @@ use crate::invocation::Invocation;
 use crate::registry::{
     RegistryArgs, Resolve, keep_image, keep_mounted_versions, keep_version, resolve,
 };
+
+/// The pause before a deployment is sent again that has to wait for the one before.
+const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
@@ -409,7 +413,20 @@ pub(super) fn deploy(
         plan,
         adoption: None,
     };
-    let reply = client.deploy_stack(request)?;
+
+    // The managers refuse it while visitors try the deployment before, whose result is near.
+    let mut has_told = false;
+    let reply = loop {
+        match client.deploy_stack(request.clone()) {
+            Err(error) if error.is(Code::Aborted) => {
+                if !std::mem::replace(&mut has_told, true) {
+                    console::print_stderr(&format!("waiting: {error}\n"));
+                }
+                std::thread::sleep(RETRY_INTERVAL);
+            }
+            result => break result?,
+        }
+    };
     reply.warnings.iter().for_each(|warning| warn(warning));
     Ok(reply)
 }

@@ -7,14 +7,14 @@ use api::v1::planned_change::What;
 use api::v1::{CountRequestsReply, DeployStackReply, GetStackRequest};
 use client::Client;
 use model::http::Site;
-use model::{StackSpec, StartMode};
+use model::{Deployment, StackSpec, StartMode};
 use orchestrator::release::{self, GoodDeployment};
 use remote::Hangup;
 use waiting::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
 use super::plan::{exit_code, text};
-use super::requests;
 use super::source::{DeployArgs, deploy};
+use super::{failure_log, requests};
 use crate::arguments::reach::Reach;
 use crate::commands::certificate::scope::{self, Scope};
 use crate::failure::{Failure, Outcome, print};
@@ -29,8 +29,8 @@ Examples:
   minictl stack up -d -c - blog < compose.yaml
   minictl stack up --wait-timeout 2m --with-registry-auth blog
 
-Ctrl-C stops waiting, not the deployment. Exit codes: 0 all services have converged, 1 a service failed or got no certificate, 2 timed out, 3 a service \
-was rolled back, 4 a later deployment or command came before the result was known.")]
+Ctrl-C stops waiting, not the deployment. Exit codes: 0 all services have converged, 1 a service failed or got no certificate, 2 timed out, 3 the \
+release failed and was undone, 4 a later deployment or command came before the result was known.")]
 pub(crate) struct Args {
     #[command(flatten)]
     pub(super) deploy: DeployArgs,
@@ -39,6 +39,12 @@ pub(crate) struct Args {
     /// Print what would change, and change nothing
     #[arg(long)]
     dry_run: bool,
+    /// Watch new tasks for this long instead of their `monitor`; 0s only waits until they answer
+    #[arg(long, value_name = "DURATION", value_parser = spec::duration::parse_or_seconds)]
+    monitor: Option<Duration>,
+    /// Whether the tasks are replaced one by one, and a failure pauses the update.
+    #[arg(skip)]
+    pub(super) rolls_like_swarm: bool,
 }
 
 /// Flags of verbs that stay with a stack.
@@ -61,6 +67,8 @@ impl Args {
             deploy,
             wait: _,
             dry_run: _,
+            monitor: _,
+            rolls_like_swarm: _,
         } = self;
         deploy.reach().on_hangup(Hangup::Undo)
     }
@@ -68,7 +76,9 @@ impl Args {
 
 pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
-    let spec = args.deploy.spec(&client, args.dry_run, invocation)?;
+    let mut spec = args.deploy.spec(&client, args.dry_run, invocation)?;
+    spec.monitor_ms = args.monitor.map(spec::duration::whole_millis);
+    spec.rolls_like_swarm = args.rolls_like_swarm;
     if args.dry_run {
         return show_plan(&client, spec);
     }
@@ -78,7 +88,7 @@ pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
 /// Prints what a deployment would change. The exit code says whether there is anything.
 pub(crate) fn show_plan(client: &Client, spec: StackSpec) -> Outcome {
     let reply = deploy(client, spec, true)?;
-    print(&text(&reply.changes))?;
+    print(&text(&reply))?;
     Ok(exit_code(&reply.changes))
 }
 
@@ -135,6 +145,11 @@ pub(crate) fn follow(
     } else {
         "deploying"
     })?;
+    if !args.quiet {
+        for line in &reply.release {
+            console::print_stderr(&format!("{line}\n"));
+        }
+    }
     if args.detach {
         return Ok(0);
     }
@@ -149,7 +164,7 @@ pub(crate) fn follow(
     }
     let code = report_stack(&format!("stack {stack}"), "the deployment", &ended);
     if matches!(ended, WaitOutcome::Failed(_) | WaitOutcome::RolledBack(_))
-        && let Err(failure) = advise_on_data(client, stack, reply.deployment)
+        && let Err(failure) = explain_failure(client, stack, reply.deployment)
     {
         console::warn(failure.message());
     }
@@ -190,9 +205,9 @@ fn target(stack: &str, reply: &DeployStackReply) -> Target {
     }
 }
 
-/// Says how the data can go back, if it has changed since the version that a deployment with this
-/// number has failed to replace or to restore.
-fn advise_on_data(client: &Client, stack: &str, failed: u64) -> Result<(), Failure> {
+/// Shows the log of the service that has made the deployment with this number fail, and says how
+/// the data can go back.
+fn explain_failure(client: &Client, stack: &str, failed: u64) -> Result<(), Failure> {
     let request = GetStackRequest {
         stack: stack.to_owned(),
     };
@@ -201,9 +216,17 @@ fn advise_on_data(client: &Client, stack: &str, failed: u64) -> Result<(), Failu
         return Ok(());
     };
 
+    advise_on_data(own, &history);
+    Ok(failure_log::show(client, own)?)
+}
+
+/// Says how the data can go back, if it has changed since the version that a deployment has failed
+/// to replace or to restore.
+fn advise_on_data(own: &Deployment, history: &[Deployment]) {
+    let stack = &own.spec.name;
     let good: Vec<_> = history
         .iter()
-        .filter(|known| known.number < failed && known.has_worked())
+        .filter(|known| known.number < own.number && known.has_worked())
         .map(|known| GoodDeployment {
             number: known.number,
             rollback_to: known.rollback_to,
@@ -222,7 +245,6 @@ fn advise_on_data(client: &Client, stack: &str, failed: u64) -> Result<(), Failu
             console::warn(&advice);
         }
     }
-    Ok(())
 }
 
 /// The services whose tasks are created or replaced.

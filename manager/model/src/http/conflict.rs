@@ -83,6 +83,12 @@ impl Site {
             .find_map(|site| others.iter().find_map(|other| site.conflict_with(other)))
     }
 
+    /// Returns whether a service asks for requests that another one gets.
+    pub fn takes_over(service: &ServiceSpec, other: &ServiceSpec) -> bool {
+        let conflict = Site::conflict(&Site::served(service), &Site::served(other));
+        matches!(conflict, Some(Conflict::Route(_)))
+    }
+
     /// Returns the name under which the site's requests are counted: its URL without the scheme,
     /// such as `example.org` or `example.org:8080/api`. `*` stands for every host name.
     pub fn name(&self) -> String {

@@ -210,8 +210,7 @@ fn is_changing(view: &View, service: &Service, replicas: u64) -> bool {
             .rollout
             .as_ref()
             .is_some_and(|rollout| rollout.state().moves())
-        || (was_reduced
-            && crate::stack::pending(view).any(|pending| pending.stack_id == service.stack_id))
+        || (was_reduced && crate::sides::release_of(view, &service.stack_id).is_some())
 }
 
 /// The change that sets the new number of replicas. The configuration for rollbacks stays as it is.

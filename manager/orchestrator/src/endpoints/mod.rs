@@ -1,82 +1,138 @@
 //! Where the tasks of a service can be reached. This is computed from the store and never stored.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::site::SiteKeys;
 use model::{
-    Endpoint, EndpointAddress, EndpointRole, EndpointState, Network, Service, ServiceEndpoints,
-    ServiceNetwork, Task, TaskState, http,
+    Endpoint, EndpointAddress, EndpointRole, EndpointState, Network, PortSpec, Service,
+    ServiceEndpoints, ServiceNetwork, ServiceSpec, StandbySide, Task, TaskState, http,
 };
 use store::View;
 
 use crate::allocator::{self, INGRESS};
+use crate::service::slots::Slots;
+use crate::sides::{Part, Routes};
 
 /// Nodes receive the labels of a service that begin with this.
 const OPTION_PREFIX: &str = "mini.";
+
 /// How a service is reached; `None` if it is on no network of the cluster.
 pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
-    let networks: Vec<ServiceNetwork> = networks(view, service);
+    let part = Part::of(view, service);
+    let (routes, standby_routes) = part.routes();
+    let specs: Vec<&ServiceSpec> = [routes, standby_routes]
+        .into_iter()
+        .flatten()
+        .map(|routes| routes.spec)
+        .collect();
+    let networks = networks(view, service, &specs);
     if networks.is_empty() {
         return None;
     }
-    let mut endpoints: Vec<Endpoint> = view
-        .tasks_of(&service.id)
-        .filter_map(|task| endpoint(view, service, task, state(view, task)?))
-        .collect();
-    let is_ready = |endpoint: &Endpoint| endpoint.state() == EndpointState::Ready;
+
+    let all = Slots::of(view, &service.id);
+    let (standing_by, current) = all.partition(|task| part.stands_by(task) && !is_leaving(task));
+    let mut endpoints = reachable(view, service, &current);
     let has_ready = endpoints.iter().any(is_ready);
     if !has_ready {
         // Tasks of unreachable nodes may still work, so they are used if there are no others.
-        let lost = view
-            .tasks_of(&service.id)
-            .filter(|task| is_lost(view, task));
+        let lost = current.tasks().iter().filter(|task| is_lost(view, task));
         let draining = EndpointState::Draining;
         endpoints.extend(lost.filter_map(|task| endpoint(view, service, task, draining)));
+        endpoints.sort_by(|one, other| one.task_id.cmp(&other.task_id));
     }
-    endpoints.sort_by(|one, other| one.task_id.cmp(&other.task_id));
-    let published_by = published_by(view, service, &endpoints).map(|network| network.id.clone());
-    let given = service.allocation.ports.iter();
-    let published = given.filter(|port| allocator::is_published(port) && port.published != 0);
-    let ports = match published_by {
-        Some(_) => published.cloned().collect(),
-        None => Vec::new(),
+
+    let published_by = published_by(view, &specs, &endpoints).map(|network| network.id.clone());
+    let ports_of = |routes: Option<Routes<'_>>| -> Vec<PortSpec> {
+        let given = routes.filter(|_| published_by.is_some()).into_iter();
+        given
+            .flat_map(|routes| routes.ports)
+            .filter(|port| allocator::is_published(port) && port.published != 0)
+            .cloned()
+            .collect()
     };
-    let labels = http::with_maintenance(&service.spec.labels, service.maintenance.as_ref());
-    let options = labels
-        .iter()
-        .filter(|(name, _)| name.starts_with(OPTION_PREFIX));
-    let options = options.map(|(name, value)| {
-        if http::names_secret(name) {
-            (name.clone(), secret(view, service, value))
+    let callers = part.standby_callers();
+    let standby = (standby_routes.is_some() || !callers.is_empty()).then(|| {
+        // The tasks of a service without a route are probed, although its name leads to them.
+        let probed = if part.is_unrouted() {
+            &current
         } else {
-            (name.clone(), value.clone())
+            &standing_by
+        };
+        StandbySide {
+            callers,
+            endpoints: reachable(view, service, probed),
+            starting: starting(view, service, &standing_by),
+            ports: ports_of(standby_routes),
+            options: standby_routes
+                .map(|routes| options(view, service, routes.spec))
+                .unwrap_or_default(),
         }
     });
+
+    let (coming, _) = current.partition(|task| !part.is_retired(task));
     Some(ServiceEndpoints {
         service_id: service.id.clone(),
         name: service.spec.name.clone(),
         mode: service.spec.endpoint.mode,
         networks,
-        ports,
+        ports: ports_of(routes),
         published_by: published_by.unwrap_or_default(),
         endpoints,
-        starting: starting(view, service),
-        awaits_successor: !has_ready && awaits_successor(view, service),
+        starting: starting(view, service, &coming),
+        awaits_successor: !has_ready && awaits_successor(view, &coming),
         balance_evenly: service.spec.endpoint.balance_evenly,
         prefer_local: service.spec.endpoint.prefer_local,
         drain_ms: service.spec.endpoint.drain_ms,
-        options: options.collect(),
-        site_keys: site_keys(view, service),
-        standby: None,
-        expected_page: None,
+        options: options(
+            view,
+            service,
+            routes.map_or(&service.spec, |routes| routes.spec),
+        ),
+        site_keys: site_keys(view, &specs),
+        standby,
+        expected_page: part.expected_page(),
     })
 }
 
-fn starting(view: &View, service: &Service) -> Vec<Endpoint> {
-    let mut endpoints: Vec<Endpoint> = view
-        .tasks_of(&service.id)
+fn is_ready(endpoint: &Endpoint) -> bool {
+    endpoint.state() == EndpointState::Ready
+}
+
+fn is_leaving(task: &Task) -> bool {
+    task.draining_since.is_some() || task.desired_state() > TaskState::Running
+}
+
+/// Returns the endpoints of those tasks that are ready or draining.
+fn reachable(view: &View, service: &Service, tasks: &Slots<'_>) -> Vec<Endpoint> {
+    let part = Part::of(view, service);
+    let tasks = tasks.tasks().iter();
+    let mut endpoints: Vec<Endpoint> = tasks
+        .filter_map(|task| endpoint(view, service, task, state_on_own_side(view, part, task)?))
+        .collect();
+    endpoints.sort_by(|one, other| one.task_id.cmp(&other.task_id));
+    endpoints
+}
+
+/// Returns the labels that nodes get.
+fn options(view: &View, service: &Service, spec: &ServiceSpec) -> BTreeMap<String, String> {
+    let mut labels = http::with_maintenance(&spec.labels, service.maintenance.as_ref());
+    labels.retain(|name, _| name.starts_with(OPTION_PREFIX));
+    for (_, value) in labels
+        .iter_mut()
+        .filter(|(name, _)| http::names_secret(name))
+    {
+        *value = secret(view, service, value);
+    }
+    labels
+}
+
+fn starting(view: &View, service: &Service, tasks: &Slots<'_>) -> Vec<Endpoint> {
+    let mut endpoints: Vec<Endpoint> = tasks
+        .tasks()
+        .iter()
         .filter(|task| is_coming(view, task) && task.status.state() == TaskState::Starting)
         .filter_map(|task| endpoint(view, service, task, EndpointState::default()))
         .collect();
@@ -86,8 +142,8 @@ fn starting(view: &View, service: &Service) -> Vec<Endpoint> {
 
 /// Whether a task that has served was stopped on purpose, and its successor is on its way. A
 /// service that keeps failing, or has no room, refuses connections instead.
-fn awaits_successor(view: &View, service: &Service) -> bool {
-    let tasks = || view.tasks_of(&service.id);
+fn awaits_successor(view: &View, slots: &Slots<'_>) -> bool {
+    let tasks = || slots.tasks().iter();
     let gives_way = |old: &Task, new: &Task| {
         old.slot == new.slot
             && old.status.running_since.is_some()
@@ -106,8 +162,8 @@ fn is_coming(view: &View, task: &Task) -> bool {
         && task.status.state() < TaskState::Running
 }
 
-fn site_keys(view: &View, service: &Service) -> Option<SiteKeys> {
-    let sites = http::Site::served(&service.spec).into_iter();
+fn site_keys(view: &View, specs: &[&ServiceSpec]) -> Option<SiteKeys> {
+    let sites = specs.iter().flat_map(|spec| http::Site::served(spec));
     let mut rules: Vec<_> = sites.map(|site| site.rules).collect();
     rules.retain(|rules| !rules.automatic.is_empty());
     if rules.is_empty() {
@@ -131,13 +187,19 @@ fn secret(view: &View, service: &Service, name: &str) -> String {
         .unwrap_or_else(|| name.to_owned())
 }
 
-/// Whether a task receives new connections; `None` if it is not reachable.
+/// Whether a task receives new connections; `None` if it is not reachable, or only from the
+/// standby side of a release.
 pub fn state(view: &View, task: &Task) -> Option<EndpointState> {
+    let part = Part::of(view, view.services().get(&task.service_id)?);
+    state_on_own_side(view, part, task).filter(|_| !part.stands_by(task) || is_leaving(task))
+}
+
+fn state_on_own_side(view: &View, part: Part<'_>, task: &Task) -> Option<EndpointState> {
     let node = view.nodes().get(&task.node_id)?;
     if !node.status.gets_traffic() || !task.is_live() || !task.status.routable {
         return None;
     }
-    if task.draining_since.is_some() || task.desired_state() > TaskState::Running {
+    if is_leaving(task) || part.is_retired(task) {
         return Some(EndpointState::Draining);
     }
     let serves =
@@ -145,7 +207,8 @@ pub fn state(view: &View, task: &Task) -> Option<EndpointState> {
     serves.then_some(EndpointState::Ready)
 }
 
-fn networks(view: &View, service: &Service) -> Vec<ServiceNetwork> {
+/// Returns the networks of a service. It has the aliases of all `specs` there.
+fn networks(view: &View, service: &Service, specs: &[&ServiceSpec]) -> Vec<ServiceNetwork> {
     let stack = view.stacks().get(&service.stack_id);
     let name = &service.spec.name;
     let within = stack.and_then(|stack| name.strip_prefix(&format!("{}_", stack.name)));
@@ -163,7 +226,13 @@ fn networks(view: &View, service: &Service) -> Vec<ServiceNetwork> {
         if attachment.network != INGRESS {
             let within = within.filter(|_| !attachment.hides_service_name);
             let all = std::iter::once(name.as_str()).chain(within);
-            for name in all.chain(attachment.aliases.iter().map(String::as_str)) {
+            let aliases = specs
+                .iter()
+                .flat_map(|spec| &spec.task.networks)
+                .filter(|other| other.network == attachment.network)
+                .chain([attachment])
+                .flat_map(|other| &other.aliases);
+            for name in all.chain(aliases.map(String::as_str)) {
                 if !names.iter().any(|known| known == name) {
                     names.push(name.to_owned());
                 }
@@ -267,17 +336,13 @@ fn hostname(view: &View, service: &Service, task: &Task) -> Option<String> {
 /// tasks use.
 fn published_by<'a>(
     view: &'a View,
-    service: &Service,
+    specs: &[&ServiceSpec],
     endpoints: &[Endpoint],
 ) -> Option<&'a Arc<Network>> {
-    if !allocator::publishes(&service.spec) {
-        return None;
-    }
-    let wanted = allocator::ingress_network(view, &service.spec.task);
+    let spec = specs.iter().find(|spec| allocator::publishes(spec))?;
+    let wanted = allocator::ingress_network(view, &spec.task);
     let serves = |network: &Network| {
-        let ready = endpoints
-            .iter()
-            .filter(|endpoint| endpoint.state() == EndpointState::Ready);
+        let ready = endpoints.iter().filter(|endpoint| is_ready(endpoint));
         ready
             .flat_map(|endpoint| &endpoint.addresses)
             .any(|address| address.network_id == network.id)

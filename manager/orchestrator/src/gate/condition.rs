@@ -14,6 +14,7 @@ use crate::release::is_skipped;
 use crate::restart::{self, RestartDecision};
 use crate::scheduler;
 use crate::service::slots::{self, NodeCondition, SlotTasks, Slots};
+use crate::sides::Part;
 
 /// A dependency's observed state.
 #[derive(Clone, Debug, PartialEq)]
@@ -87,12 +88,19 @@ pub(super) fn dependency_status(
     }
 
     let tasks = Slots::of(view, &on.id);
+    // A release judges its services together, so dependents don't wait for the end of a rollout.
+    let is_released = Part::of(view, on).is_judged_by_release() && on.rollout.is_some();
     let count = match condition {
+        DependencyCondition::Started if is_released => listening(view, on, &tasks),
         DependencyCondition::Started => started(view, on, &tasks),
         DependencyCondition::Healthy => healthy(view, on, &tasks),
         DependencyCondition::CompletedSuccessfully => completed(view, on, &tasks),
     };
-    let (moving, stands) = rollout(on, since);
+    let (moving, stands) = if is_released && !is_skipped(on) {
+        (None, false)
+    } else {
+        rollout(on, since)
+    };
     let mut text = format!("{}/{}", count.have, count.want);
     if on.is_stopped() {
         text += " (stopped)";
@@ -280,6 +288,15 @@ fn started(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
     Count {
         have: u64::from(have),
         want,
+    }
+}
+
+/// Counts as [`started`] does, but only tasks that can take connections.
+fn listening(view: &View, on: &Service, tasks: &Slots<'_>) -> Count {
+    let (running, _) = tasks.partition(|task| task.status.state() >= TaskState::Running);
+    Count {
+        have: started(view, on, &running).have,
+        ..started(view, on, tasks)
     }
 }
 

@@ -55,6 +55,8 @@ pub struct RolloutContext<'a> {
 pub enum Gate<'a> {
     /// The tasks may start.
     Open,
+    /// The tasks start in a later phase of their release, which needs no explanation.
+    Held,
     /// The tasks may not start yet. The text says what they wait for.
     Closed(&'a str),
     /// It didn't open in time; what it waited for.
@@ -133,7 +135,9 @@ pub fn advance(context: &RolloutContext<'_>) -> RolloutStep {
             FailureAction::Rollback if context.rollout.state() == RolloutState::Updating => {
                 return RolloutStep::RollBack(reason);
             }
-            FailureAction::Pause | FailureAction::Rollback => return RolloutStep::Pause(reason),
+            FailureAction::Auto | FailureAction::Pause | FailureAction::Rollback => {
+                return RolloutStep::Pause(reason);
+            }
         }
     }
 

@@ -129,6 +129,16 @@ pub(crate) fn matches_spec(view: &View, known: &Service, spec: &ServiceSpec) -> 
     revision::is_same(&known.spec, &spec)
 }
 
+/// Whether two specifications differ in nothing but their registry credentials.
+pub(crate) fn has_same_settings(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+    revision::compared(one) == revision::compared(other)
+}
+
+/// Creates a service again that a failed release has removed.
+pub(crate) fn recreate(spec: ServiceSpec, stack_id: &str, ids: Ids<'_>) -> Vec<Change> {
+    create(spec, stack_id, ids, |_| {}).changes
+}
+
 /// Marks a service for removal.
 pub fn remove(service: &Service) -> Vec<Change> {
     if service.removing {
@@ -179,7 +189,7 @@ fn update(
     let renewed = folder_copies::renewed(view, known, &spec);
     let known = renewed.as_ref().map_or(known, |(service, _)| service);
 
-    let differs = revision::compared(&known.spec) != revision::compared(&spec);
+    let differs = !has_same_settings(&known.spec, &spec);
     let mut details = details::of_change(&known.spec, &spec);
     let mut service = known.clone();
     let mut changes = Vec::new();
@@ -417,7 +427,7 @@ fn resume(service: &mut Service, now: Timestamp) -> bool {
 }
 
 /// Accepts an automatic rollback as what the user wants. Returns whether there was one.
-fn accept_rollback(service: &mut Service) -> bool {
+pub(crate) fn accept_rollback(service: &mut Service) -> bool {
     let Some(rollout) = &mut service.rollout else {
         return false;
     };

@@ -6,11 +6,10 @@ use std::time::Duration;
 use model::{Node, Task, TaskState};
 
 use super::draft::Draft;
-use super::rolling::{KeptSlot, continue_rollout};
+use super::rolling::KeptSlot;
 use super::rules::Rules;
 use super::slot::{NODE_LEAVES, initial_state, reconcile_slot};
 use super::slots::{NodeCondition, SlotTasks, Slots, condition_of, node_condition, node_name};
-use crate::rollout::Gate;
 use crate::{scheduler, shutdown};
 
 /// How soon to check again whether a full node has room.
@@ -28,13 +27,12 @@ pub(super) enum SlotAction {
 }
 
 /// Keeps one task on each suitable node. `may_grow` says whether missing tasks may be created.
-pub(super) fn reconcile<'a>(
+pub(super) fn keep_slots<'s, 'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
-    slots: &Slots<'a>,
-    gate: Gate<'_>,
+    slots: &'s Slots<'a>,
     may_grow: bool,
-) {
+) -> Vec<KeptSlot<'s, 'a>> {
     let mut kept = Vec::new();
     let mut known = BTreeMap::<&str, &[&'a Task]>::new();
     for slot in slots.iter() {
@@ -68,7 +66,7 @@ pub(super) fn reconcile<'a>(
             add(draft, rules, tasks, node, 0);
         }
     }
-    continue_rollout(draft, rules, &kept, gate);
+    kept
 }
 
 /// What to do with the task of a node. If the node is drained, gone or no longer suitable, its task

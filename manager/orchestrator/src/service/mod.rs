@@ -16,6 +16,7 @@
 //! - `rebalance` moves tasks to new nodes, if that is requested or they all share one.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
 //!   revision. `proof` has what a release must show before it replaces the old one.
+//! - `both_sides` keeps the old and the new tasks while a release runs them beside each other.
 //! - `releases` holds new tasks back for a snapshot, and keeps a rollback from running old jobs.
 //! - `suspension` stops and pauses services, and starts their containers again.
 //! - `draft` collects the changes.
@@ -25,6 +26,7 @@
 
 mod apply_spec;
 mod approve;
+mod both_sides;
 mod dependencies;
 mod details;
 mod draft;
@@ -60,19 +62,24 @@ use crate::gate::{self, GateStatus};
 use crate::plan::{Ids, Plan};
 use crate::release::is_skipped;
 use crate::rollout::Gate;
+use crate::sides::Part;
 use crate::{Acks, allocator, data, reaper};
 use draft::Draft;
 use rules::Rules;
 use slots::Slots;
 
 pub use apply_spec::{AppliedSpec, apply_spec, remove};
-pub(crate) use apply_spec::{apply_spec_on, matches_spec};
+pub(crate) use apply_spec::{
+    accept_rollback, apply_spec_on, has_same_settings, matches_spec, recreate,
+};
 pub use approve::{ApproveError, approve, holding};
 pub use details::{command_line, of_change as changes, resources};
 pub use rebalance::lack_of_redundancy;
 pub(crate) use replicated::remaining_slots;
 pub(crate) use revision::is_of;
 pub use rollback::{RollbackError, cancel, roll_back, unfinished};
+pub(crate) use rollback::{WayBack, restore};
+pub(crate) use rules::{Coexistence, coexistence, monitor_of};
 
 /// Plans the next steps of a service. Call it again when the service, one of its tasks, a node or a
 /// dependency has changed, at [`Plan::next_check`], and when all nodes have programmed
@@ -99,14 +106,19 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     if yields_to_rollback(&mut draft, &slots) || suspension::stop(&mut draft, &slots) {
         return draft.plan();
     }
-    if dependencies::restart_with_dependency(&mut draft) {
+    let part = Part::of(view, known);
+    if part.undecided().is_none() && dependencies::restart_with_dependency(&mut draft) {
         return draft.plan();
     }
     rerun::end_if_complete(&mut draft);
     if known.suspension.is_none() {
         runs::start_due(&mut draft, &slots);
     }
-    let (open, message) = check_gate(&mut draft);
+    let (open, message) = if part.is_held() {
+        (false, String::new())
+    } else {
+        check_gate(&mut draft)
+    };
     if open && !starts_nothing(&draft.service) {
         releases::advance(
             &mut draft.service,
@@ -118,6 +130,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     let is_allocated = allocator::is_allocated(view, &draft.service);
     let waits_for = what_is_missing(&draft.service, is_allocated);
     let gate = match &draft.service.waiting {
+        _ if part.is_held() => Gate::Held,
         _ if !is_allocated => Gate::Closed(&waits_for),
         _ if open && releases::is_copying(&draft.service) => Gate::Closed("a snapshot of its data"),
         _ if open => Gate::Open,
@@ -127,36 +140,56 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     // If something can't be allocated, tasks are created anyway, because they show the reason.
     let may_grow = (is_allocated || !draft.service.error.is_empty())
         && !suspension::is_container_in_use(view, &slots);
-    let rules = Rules::new(view, &draft.service, &slots, open, now);
     for task in slots.tasks() {
         if !slots::is_runnable(task) {
             draft.wait_for_end(task);
             overtime::review(&mut draft, task);
         }
     }
-    proof::recheck_when_lasted(&mut draft, &rules, &slots);
-    proof::limit_waits_for_ports(&mut draft, &slots);
-    match draft.service.spec.mode {
-        Some(ServiceMode::Replicated(mode)) => {
-            replicated::reconcile(&mut draft, &rules, &slots, mode.replicas, gate, may_grow);
+
+    let (retired, current) = slots.partition(|task| part.is_retired(task));
+    both_sides::retire(&mut draft, &retired, &current);
+    proof::limit_waits_for_ports(&mut draft, &current);
+    match part.with_sides() {
+        Some(member) => both_sides::reconcile(&mut draft, member, &current, open, may_grow),
+        None => {
+            let (_, current) = current.partition(|task| part.stands_by(task));
+            reconcile_slots(&mut draft, &current, open, gate, may_grow);
         }
-        Some(ServiceMode::Global(_)) => {
-            global::reconcile(&mut draft, &rules, &slots, gate, may_grow);
-        }
-        Some(ServiceMode::ReplicatedJob(job)) => {
-            job::replicated(&mut draft, &rules, &slots, job, may_grow);
-        }
-        Some(ServiceMode::GlobalJob(_)) => {
-            job::per_node(&mut draft, &rules, &slots, may_grow);
-        }
-        None => {}
     }
+
     suspension::hand_over_containers(&mut draft, &slots);
     if draft.is_empty() {
         let forgotten = reaper::forget(view, &draft.service, &slots, now);
         draft.remove(forgotten);
     }
     draft.plan()
+}
+
+fn reconcile_slots<'a>(
+    draft: &mut Draft<'a, '_>,
+    slots: &Slots<'a>,
+    open: bool,
+    gate: Gate<'_>,
+    may_grow: bool,
+) {
+    let rules = Rules::new(draft.view, &draft.service, slots, open, draft.now);
+    proof::recheck_when_lasted(draft, &rules, slots);
+
+    match draft.service.spec.mode {
+        Some(ServiceMode::Replicated(mode)) => {
+            replicated::reconcile(draft, &rules, slots, mode.replicas, gate, may_grow);
+        }
+        Some(ServiceMode::Global(_)) => {
+            let kept = global::keep_slots(draft, &rules, slots, may_grow);
+            rolling::continue_rollout(draft, &rules, &kept, gate);
+        }
+        Some(ServiceMode::ReplicatedJob(job)) => {
+            job::replicated(draft, &rules, slots, job, may_grow);
+        }
+        Some(ServiceMode::GlobalJob(_)) => job::per_node(draft, &rules, slots, may_grow),
+        None => {}
+    }
 }
 
 /// Plans for a service that starts no task because of a rollback. Returns whether that is so.

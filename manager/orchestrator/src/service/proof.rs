@@ -18,6 +18,7 @@ use super::rules::Rules;
 use super::slots::{SlotTasks, Slots, has_ended, serves};
 use crate::rollout::RolloutStep;
 use crate::rollout::trial::{self, BASELINE_TIMEOUT, LISTEN_ADVICE, SLOW_START_ADVICE};
+use crate::sides::Part;
 
 /// An update begins after this time even if no leader has probed its sites.
 const BASELINE_DEADLINE: Duration = BASELINE_TIMEOUT.saturating_mul(3);
@@ -28,7 +29,10 @@ const BASELINE_DEADLINE: Duration = BASELINE_TIMEOUT.saturating_mul(3);
 pub(crate) fn judging_sites(view: &View, service: &Service) -> BTreeMap<String, u32> {
     let mut tasks = view.tasks_of(&service.id);
     let is_server = tasks.any(|task| takes_connections(service, task) == Some(true));
-    if !is_server || !trial::is_enforced(&service.spec) {
+    if !is_server
+        || !trial::is_enforced(&service.spec)
+        || Part::of(view, service).is_judged_by_release()
+    {
         return BTreeMap::new();
     }
 
@@ -47,6 +51,7 @@ pub(crate) fn judging_sites(view: &View, service: &Service) -> BTreeMap<String, 
     services
         .into_iter()
         .filter(|site| !site.removing && site.suspension.is_none())
+        .filter(|site| !Part::of(view, site).is_unrouted())
         .filter_map(|site| Some((site.spec.name.clone(), trial::margin_of(&site.spec)?)))
         .collect()
 }
@@ -77,7 +82,11 @@ pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots
         {
             continue;
         }
-        let timeout = trial::start_timeout(&draft.service.spec);
+        // A program may migrate the data of its application before it listens.
+        let timeout = match draft.service.release.taken {
+            Some(_) => trial::slow_start_timeout(&draft.service.spec),
+            None => trial::start_timeout(&draft.service.spec),
+        };
         let due_at = task.meta.updated_at + timeout;
         if due_at > draft.now {
             draft.recheck_at(due_at);

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use model::{PendingSnapshot, Service, ServiceSpec, SnapshotStage, TaskState};
+use model::{DeploymentOutcome, PendingSnapshot, Service, ServiceSpec, SnapshotStage, TaskState};
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, snapshot_name};
 use store::View;
@@ -126,7 +126,10 @@ pub(super) fn may_be_missed(view: &View, service: &Service) -> bool {
     is_skipped(service)
         && deployments
             .max_by_key(|deployment| deployment.number)
-            .is_some_and(|newest| newest.rollback_to.is_some() && !newest.error.is_empty())
+            .is_some_and(|newest| {
+                let is_undone = newest.outcome() == DeploymentOutcome::RolledBack;
+                newest.rollback_to.is_some() && !newest.error.is_empty() && !is_undone
+            })
 }
 
 /// Returns why the snapshot has failed that a service waits for.

@@ -26,6 +26,27 @@ pub(super) fn reconcile<'a>(
     gate: Gate<'_>,
     may_grow: bool,
 ) {
+    let revision = may_grow.then(|| revision_of_new(draft, rules, gate));
+    let kept = keep_slots(draft, rules, slots, replicas, revision);
+    continue_rollout(draft, rules, &kept, gate);
+
+    let taken = slots
+        .iter()
+        .filter(|slot| SlotTasks::of(slot).newest.is_some());
+    if may_grow && taken.count() as u64 == replicas && kept.len() as u64 == replicas {
+        rebalance(draft, rules, &kept);
+    }
+}
+
+/// Adds and removes slots, and reconciles the others, which it returns. Missing slots get tasks of
+/// `revision`, if there is one.
+pub(super) fn keep_slots<'s, 'a>(
+    draft: &mut Draft<'a, '_>,
+    rules: &Rules<'a>,
+    slots: &'s Slots<'a>,
+    replicas: u64,
+    revision: Option<u64>,
+) -> Vec<KeptSlot<'s, 'a>> {
     let mut taken = Vec::new();
     let mut vacant = BTreeMap::new();
     for slot in slots.iter() {
@@ -60,7 +81,7 @@ pub(super) fn reconcile<'a>(
             kept.push(KeptSlot { slot, changed });
         }
     }
-    if may_grow && (taken.len() as u64) < replicas {
+    if let Some(revision) = revision.filter(|_| (taken.len() as u64) < replicas) {
         let used: BTreeSet<u64> = taken.iter().map(|slot| slot[0].slot).collect();
         let missing = replicas - taken.len() as u64;
         // Slots that have data or a stopped container return before new ones are added.
@@ -69,16 +90,12 @@ pub(super) fn reconcile<'a>(
         let new = (1..).filter(|number| !with_data.contains(number));
         let numbers = with_data.iter().copied().chain(new);
         let free = numbers.filter(|number| !used.contains(number));
-        let revision = revision_of_new(draft, rules, gate);
         for number in free.take(usize::try_from(missing).unwrap_or(usize::MAX)) {
             let tasks = vacant.get(&number).copied().unwrap_or_default();
             add(draft, rules, tasks, number, revision);
         }
     }
-    continue_rollout(draft, rules, &kept, gate);
-    if may_grow && taken.len() as u64 == replicas {
-        rebalance(draft, rules, &kept);
-    }
+    kept
 }
 
 /// The tasks of the slots that remain with this number of replicas.

@@ -120,6 +120,49 @@ pub(super) fn roll_back_failed(draft: &mut Draft<'_, '_>, failed: &Rollout, reas
     }
 }
 
+/// The state to which a failed release returns a service.
+pub(crate) struct WayBack<'a> {
+    pub(crate) spec: &'a ServiceSpec,
+    /// The number of the revision that belongs to `spec`.
+    pub(crate) revision: u64,
+    /// Whether its other settings stay, because a later command has changed them.
+    pub(crate) only_tasks: bool,
+    /// Why the release has failed, for people.
+    pub(crate) reason: &'a str,
+}
+
+/// Returns a service as it was before a release. No job runs again for that.
+pub(crate) fn restore(view: &View, known: &Service, to: WayBack<'_>, now: Timestamp) -> Service {
+    let old = view.revision(&known.id, to.revision);
+    let mut spec = match old {
+        Some(old) if to.only_tasks => revision::returned_to(old, &to.spec.volumes, &known.spec),
+        _ => to.spec.clone(),
+    };
+    if let Some(old) = old {
+        // The credentials of revisions are renewed by each deployment.
+        let credentials = &old.task.container.registry_auth;
+        spec.task.container.registry_auth.clone_from(credentials);
+    }
+
+    let mut service = known.clone();
+    service.previous = None;
+    let labels = spec.labels.clone();
+    if known.revision == to.revision {
+        service.spec = spec;
+        return service;
+    }
+
+    return_to(view, &mut service, spec, to.revision, now);
+    service.spec.labels = labels;
+    if service.spec.is_job() && !service.spec.is_triggered() {
+        service.release.skipped = Some(crate::release::current_run(&service));
+    }
+    if let Some(rollout) = &mut service.rollout {
+        to.reason.clone_into(&mut rollout.reason);
+    }
+    service
+}
+
 /// The rollout of an update that has not ended.
 pub fn unfinished(service: &Service) -> Option<&Rollout> {
     service.rollout.as_ref().filter(|rollout| {

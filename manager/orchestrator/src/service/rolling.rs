@@ -38,7 +38,7 @@ pub(super) fn continue_rollout<'a>(
         return;
     };
 
-    let config = update_config(&draft.service);
+    let config = update_config(draft.view, &draft.service);
     let canary = holding(&draft.service);
     let monitor = match canary {
         // Canaries are monitored for as long as the others wait for them.

@@ -13,8 +13,9 @@ use spec::Timestamp;
 use store::View;
 
 use super::listening::takes_connections;
-use super::slots::{NodeCondition, Slots, condition_of};
+use super::slots::{NodeCondition, Slots, condition_of, is_runnable, key};
 use crate::constraint::Constraint;
+use crate::sides::Part;
 use crate::{data, pod, restart, rollout, stability};
 
 /// What holds for all tasks of a service.
@@ -57,6 +58,8 @@ pub(super) struct Rules<'a> {
     monitor: Duration,
     /// Whether a task of the goal has lasted, and has passed its trial if there is one.
     pub(super) proven: bool,
+    /// The slots that may start a task before any task has run; `None` if all may.
+    first_slots: Option<Vec<(u64, &'a str)>>,
     retry_version: u64,
     now: Timestamp,
 }
@@ -91,7 +94,7 @@ impl<'a> Rules<'a> {
                 started.push(task.revision);
             }
         }
-        let monitor = rollout::monitor_period(&update_config(service));
+        let monitor = monitor_of(view, service);
         let is_owner = pod::is_owner(view, service);
         let is_in_pod = is_owner || service.spec.task.owners().next().is_some();
 
@@ -108,7 +111,7 @@ impl<'a> Rules<'a> {
             is_stopped: service.is_stopped(),
             always: service.spec.gate.always,
             rolls_back,
-            order: update_config(service).order(),
+            order: update_config(view, service).order(),
             slots: slots.iter().count(),
             started,
             with_anonymous_volumes: slots
@@ -124,8 +127,36 @@ impl<'a> Rules<'a> {
             monitor,
             proven: stability::has_lasted(slots.tasks(), service.revision, monitor, now)
                 && !service.rollout.as_ref().is_some_and(Rollout::is_on_trial),
+            first_slots: None,
             now,
         }
+    }
+
+    /// Returns the rules for the side of a release whose tasks have this revision.
+    pub(super) fn of_side(self, revision: u64) -> Self {
+        Rules {
+            goal: revision,
+            ..self
+        }
+    }
+
+    /// Lets one task start alone until it runs, because it may migrate the database.
+    pub(super) fn with_first_alone(self, slots: &Slots<'a>) -> Self {
+        let tasks = || slots.tasks().iter().copied();
+        let has_run = tasks().any(|task| {
+            task.status.state() == TaskState::Running || task.status.running_since.is_some()
+        });
+        let first = tasks().find(|task| is_runnable(task)).map(key);
+        Rules {
+            first_slots: (!has_run).then(|| first.into_iter().collect()),
+            ..self
+        }
+    }
+
+    /// Whether a task has to wait until the first one of its side runs.
+    pub(super) fn waits_for_first(&self, task: &Task) -> bool {
+        let first_slots = self.first_slots.as_ref();
+        first_slots.is_some_and(|slots| !slots.contains(&key(task)))
     }
 
     /// Whether the gate lets tasks of a revision start.
@@ -267,9 +298,70 @@ impl<'a> Rules<'a> {
     }
 }
 
+/// How the old and the new tasks of a service can run during a release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Coexistence {
+    /// All new tasks can run beside all old ones.
+    Sides,
+    /// Only some of its tasks can be replaced at a time.
+    TaskByTask,
+    /// The old tasks stop first, or none of them runs.
+    Never,
+    /// The old tasks stop first only because they take no connections.
+    Worker,
+}
+
+/// Says how a service gets from the revision `old` to its own. `is_retired` says which revisions
+/// are on their way out anyway.
+pub(crate) fn coexistence(
+    view: &View,
+    service: &Service,
+    old: u64,
+    is_retired: impl Fn(u64) -> bool,
+) -> Coexistence {
+    let new = service.revision;
+    let (slots, _) = Slots::of(view, &service.id).partition(|task| !is_retired(task.revision));
+    let rules = Rules::new(view, service, &slots, true, Timestamp::EPOCH);
+    let wanted = || slots.tasks().iter().filter(|task| task.is_wanted());
+
+    let has_limit = service.spec.task.placement.max_replicas_per_node > 0;
+    let only_moves = rules
+        .revision(old)
+        .zip(rules.revision(new))
+        .is_some_and(|(one, other)| {
+            old != new && super::revision::differ_only_in_placement(one, other)
+        });
+    let is_mixed = wanted().any(|task| task.revision != old && task.revision != new);
+    let has_old_task = wanted().any(|task| task.revision != new || old == new);
+    let has_live_task = wanted().any(|task| task.revision == old && task.is_live());
+
+    if only_moves || rules.is_in_pod {
+        Coexistence::TaskByTask
+    } else if !has_old_task || (!has_live_task && !is_mixed) {
+        Coexistence::Never
+    } else if rules.takes_turns(old, new) && !is_mixed {
+        Coexistence::Worker
+    } else if !rules.may_overlap(old, new) && wanted().count() == 1 {
+        Coexistence::Never
+    } else if !rules.may_overlap(old, new) || is_mixed || has_limit || rules.has_own_data {
+        Coexistence::TaskByTask
+    } else {
+        Coexistence::Sides
+    }
+}
+
+/// Returns the time for which the new tasks of a service are monitored.
+pub(crate) fn monitor_of(view: &View, service: &Service) -> Duration {
+    rollout::monitor_period(&update_config(view, service))
+}
+
 /// The current update config. A rollback without an order uses that of updates, because whether two
 /// tasks can run together doesn't depend on the direction.
-pub(super) fn update_config(service: &Service) -> UpdateConfig {
+pub(super) fn update_config(view: &View, service: &Service) -> UpdateConfig {
+    Part::of(view, service).update_config(own_update_config(service))
+}
+
+fn own_update_config(service: &Service) -> UpdateConfig {
     let update = service.spec.update_config();
     if !is_rolling_back(service) {
         return update;

@@ -227,13 +227,15 @@ pub(super) fn initial_state<'a>(
             && !is_in_background(view, task)
     };
     if !rules.may_start(next.revision)
+        || rules.waits_for_first(next)
         || slot.iter().any(in_the_way)
         || !pod::may_start(view, &draft.service, next)
     {
         return TaskState::Ready;
     }
 
-    let is_release = next.revision == rules.goal || !rules.has_started(next.revision);
+    let is_release = next.revision == draft.service.revision
+        || (next.revision != rules.goal && !rules.has_started(next.revision));
     if is_release && draft.service.release.pending.is_some() {
         releases::advance(
             &mut draft.service,

@@ -33,6 +33,12 @@ impl<'a> Slots<'a> {
         Slots(tasks.filter(|task| !numbers.contains(&task.slot)).collect())
     }
 
+    /// Splits the tasks into those that are chosen and the others.
+    pub(crate) fn partition(&self, is_chosen: impl Fn(&Task) -> bool) -> (Self, Self) {
+        let (chosen, others) = self.0.iter().partition(|task| is_chosen(task));
+        (Slots(chosen), Slots(others))
+    }
+
     /// Returns the ID of the node, if several slots run and all do so on the same one. A successor
     /// doesn't count until it has taken over.
     pub(crate) fn only_node(&self) -> Option<&'a str> {

@@ -133,3 +133,23 @@ fn first_word(spec: &ServiceSpec) -> Option<&str> {
 fn can_complete(spec: &ServiceSpec) -> bool {
     spec.is_job() || spec.task.restart.condition() != RestartCondition::Any
 }
+
+/// Gives an unchanged service new tasks if it depends with `restart: true` on one of the `revised`
+/// services. Returns the name of that one.
+pub(super) fn restart_with_revised(
+    view: &View,
+    known: &Service,
+    spec: &mut ServiceSpec,
+    revised: &std::collections::BTreeSet<String>,
+) -> Option<String> {
+    let mut dependencies = spec.depends_on.iter();
+    let dependency = dependencies.find(|on| on.restart && revised.contains(&on.service))?;
+    let name = dependency.service.clone();
+
+    let runs = !spec.is_job() && known.suspension.is_none();
+    if !runs || !crate::service::matches_spec(view, known, spec) {
+        return None;
+    }
+    spec.task.force = known.spec.task.force + 1;
+    Some(name)
+}

@@ -4,18 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Config, Deployment, DeploymentOutcome, Network, PortSpec, ReleaseSnapshot, STACK_LABEL, Secret,
-    Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
+    Config, Deployment, DeploymentOutcome, Network, PortSpec, Release, ReleaseSnapshot,
+    STACK_LABEL, Secret, Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
 };
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
+use super::release::members;
 use super::validate::{check_name, check_names, check_no_project, check_ports};
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history, hooks,
     lifecycle, node_bound, objects, outcome, records, selection, waves,
 };
-use crate::plan::Ids;
+use crate::plan::{Ids, after};
 use crate::release::{Refusal, is_skipped, no_snapshot_warning};
 use crate::service::releases::{ReleaseContext, unprotected_directories};
 use crate::{check, data, service, volumes};
@@ -52,6 +53,8 @@ pub(super) struct Draft<'a, 'i> {
     renewals: usize,
     /// The generation that each service will have, by name.
     generations: BTreeMap<String, u64>,
+    /// The names of the services that get a new revision.
+    revised: BTreeSet<String>,
     warnings: Vec<String>,
     now: Timestamp,
     ids: Ids<'i>,
@@ -96,11 +99,16 @@ pub(super) fn run(
         warnings,
         renewals: 0,
         generations: BTreeMap::new(),
+        revised: BTreeSet::new(),
         now,
         ids,
     };
 
-    let gone = no_longer_named(view, &draft.stack_id, &spec, origin);
+    let added_later = match origin {
+        Origin::Kept { later, .. } => Some(later),
+        _ => None,
+    };
+    let gone = selection::no_longer_named(view, &draft.stack_id, &spec, added_later);
     let stays = |name: &str| !gone.contains(name);
     draft
         .warnings
@@ -150,23 +158,30 @@ pub(super) fn run(
         }
     }
 
-    draft.take_away(&gone, &spec);
+    let removals = draft.take_away(&gone, &spec);
     draft
         .warnings
         .extend(data::abandoned(view, &gone, &spec.services));
+    let all_changes = [&draft.changes[..], &removals].concat();
     draft
         .warnings
-        .extend(volumes::ended_protection(view, &draft.changes));
+        .extend(volumes::ended_protection(view, &all_changes));
 
-    let newest = known.and_then(|stack| {
-        view.deployments()
-            .get(&Deployment::id_of(&stack.id, stack.deployment))
-    });
+    let newest = records::newest(view, &draft.stack_id);
     let kept = objects::kept(&spec);
     // A result never changes, so repeating a deployment that went wrong makes a new one.
     let is_same =
         newest.is_some_and(|newest| newest.error.is_empty() && objects::is_same(newest, &kept));
-    if draft.planned.len() == draft.renewals && is_same {
+    let is_removal_planned = |change: &&PlannedChange| {
+        let release = newest.and_then(|newest| newest.release.as_ref());
+        let member = release.and_then(|release| release.member(&change.name));
+        change.kind == ChangeKind::Remove && member.is_some_and(|member| member.is_leaving())
+    };
+    let repeated = draft.planned.iter().filter(is_removal_planned).count();
+    if draft.planned.len() == draft.renewals + repeated && is_same && !is_failing(newest) {
+        draft
+            .planned
+            .retain(|change| change.kind != ChangeKind::Remove);
         return Ok(DeploymentPlan {
             changes: draft.changes,
             planned: draft.planned,
@@ -176,7 +191,37 @@ pub(super) fn run(
         });
     }
 
-    Ok(draft.recorded(known.map(|stack| &**stack), kept, origin, reason))
+    if let Some(newest) = newest.filter(|_| !matches!(origin, Origin::Kept { .. })) {
+        members::check_not_watching(newest)?;
+    }
+
+    let returns_data = matches!(origin, Origin::Kept { restores, .. } if !restores.is_empty());
+    let release =
+        if known.is_none() || returns_data || outcome::has_never_worked(view, &draft.stack_id, now)
+        {
+            members::without_members(&spec, known.is_none(), now)
+        } else {
+            members::plan(&members::Request {
+                before: view,
+                after: &after(view, &draft.changes),
+                stack_id: &draft.stack_id,
+                spec: &spec,
+                gone: &gone,
+                interrupted: newest.and_then(|newest| newest.release.as_ref()),
+                now,
+            })
+        };
+    if release.members.is_empty() {
+        draft.changes.extend(removals);
+    }
+
+    Ok(draft.recorded(known.map(|stack| &**stack), kept, release, origin, reason))
+}
+
+/// Whether the release of a deployment has failed, even if its result is not recorded yet.
+fn is_failing(deployment: Option<&Deployment>) -> bool {
+    let release = deployment.and_then(|deployment| deployment.release.as_ref());
+    release.is_some_and(|release| release.failure.is_some())
 }
 
 impl Draft<'_, '_> {
@@ -230,14 +275,15 @@ impl Draft<'_, '_> {
         ahead
     }
 
-    /// Removes services that are no longer listed. Networks follow when nothing is attached to
-    /// them.
-    fn take_away(&mut self, gone: &BTreeSet<String>, spec: &StackSpec) {
+    /// Plans the removal of services that are no longer listed, and returns the changes that carry
+    /// it out. Networks follow when nothing is attached to them.
+    fn take_away(&mut self, gone: &BTreeSet<String>, spec: &StackSpec) -> Vec<Change> {
+        let mut removals = Vec::new();
         for name in gone {
             if let Some(known) = self.view.services().named(name)
                 && !known.removing
             {
-                self.changes.extend(service::remove(known));
+                removals.extend(service::remove(known));
                 self.change(ChangeKind::Remove, "service", name, Vec::new());
                 self.summarize(name, &["removed".to_owned()]);
             }
@@ -245,7 +291,7 @@ impl Draft<'_, '_> {
 
         let newest = records::newest(self.view, &self.stack_id);
         if !spec.prune {
-            return;
+            return removals;
         }
 
         let is_pruned = |network: &&Arc<Network>| {
@@ -263,6 +309,7 @@ impl Draft<'_, '_> {
         for name in pruned {
             self.change(ChangeKind::Remove, "network", &name, Vec::new());
         }
+        removals
     }
 
     /// Completes the plan: the stack and the deployment come first.
@@ -270,6 +317,7 @@ impl Draft<'_, '_> {
         mut self,
         known: Option<&Stack>,
         kept: StackSpec,
+        release: Release,
         origin: &Origin<'_>,
         reason: &str,
     ) -> DeploymentPlan {
@@ -295,6 +343,7 @@ impl Draft<'_, '_> {
             reason: reason.to_owned(),
             outcome: DeploymentOutcome::Pending.into(),
             generations: std::mem::take(&mut self.generations),
+            release: Some(release),
             ..Deployment::default()
         };
         if let Origin::Kept {
@@ -386,6 +435,9 @@ fn deploy_service(
     let obstacle = feasible::obstacle(ahead, service_id, requested);
     let mut spec = requested.clone();
     hooks::run_with_service(ahead, stack, &mut spec);
+    let restarts_with = known.and_then(|known| {
+        dependencies::restart_with_revised(ahead, known, &mut spec, &draft.revised)
+    });
     if let (Some(why), true) = (&obstacle, stack.allow_dip) {
         for config in [&mut spec.update, &mut spec.rollback].into_iter().flatten() {
             if config.order() == UpdateOrder::StartFirst {
@@ -431,6 +483,12 @@ fn deploy_service(
         .insert(requested.name.clone(), specified.service.generation);
     if specified.changes.is_empty() {
         return Ok(());
+    }
+    if known.is_some_and(|known| known.revision != specified.service.revision) {
+        draft.revised.insert(requested.name.clone());
+    }
+    if let Some(dependency) = restarts_with {
+        specified.details = vec![format!("restarts with: {dependency}")];
     }
 
     let kind = match known {
@@ -482,30 +540,6 @@ fn deploy_service(
         wave,
     });
     Ok(())
-}
-
-/// The stack's services to remove.
-fn no_longer_named(
-    view: &View,
-    stack_id: &str,
-    spec: &StackSpec,
-    origin: &Origin<'_>,
-) -> BTreeSet<String> {
-    let named: BTreeSet<&str> = spec
-        .services
-        .iter()
-        .map(|service| service.name.as_str())
-        .collect();
-    let goes = |name: &str| match origin {
-        _ if spec.prune => true,
-        Origin::Asked | Origin::Adopted(_) | Origin::Updated => false,
-        Origin::Kept { later, .. } => later.contains(name),
-    };
-    view.deployed_services_of(stack_id)
-        .filter(|service| !named.contains(service.spec.name.as_str()))
-        .filter(|service| goes(&service.spec.name) || hooks::is_dropped(service, spec))
-        .map(|service| service.spec.name.clone())
-        .collect()
 }
 
 /// Adds the stack's label to everything.

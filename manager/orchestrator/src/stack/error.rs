@@ -6,6 +6,16 @@ pub enum StackError {
     /// An automatic update of the stack with this name has met another change.
     #[error("stack {0} is being deployed, or has just changed")]
     Busy(String),
+    /// Visitors are trying the newest deployment.
+    #[error(
+        "deployment {number} of stack {stack} is being watched, and the next one has to wait for its result; `minictl stack rollback {stack}` undoes it now"
+    )]
+    Watching {
+        /// The name of the stack.
+        stack: String,
+        /// The number of the deployment.
+        number: u64,
+    },
     /// The stack has no name that can be one.
     #[error(
         "`{0}` is not a valid stack name: use letters, digits, `-` and `_`, and begin with a letter or a digit"

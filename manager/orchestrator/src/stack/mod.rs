@@ -1,15 +1,16 @@
 //! Deploys, rolls back and removes stacks.
 //!
 //! A deployment is one transaction. It creates networks, secrets and configs first, then services
-//! in the order of their dependencies, and removes what is no longer listed. Rollouts and gates
-//! decide when tasks start, and the [`OutcomeTracker`] decides how the deployment has ended.
+//! in the order of their dependencies, and plans a release. [`Releases`] then moves the
+//! running stack to the new version as a whole, or leaves it as it was.
 
 use model::{Deployment, Node, ServiceSpec, Stack, StackSpec};
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use crate::plan::{Ids, Plan};
-use crate::{data, release, volumes};
+use crate::release::{advice, rollback_reason};
+use crate::{data, volumes};
 
 #[cfg(test)]
 mod author_tests;
@@ -31,12 +32,12 @@ mod plan;
 #[cfg(test)]
 mod port_tests;
 mod records;
+mod release;
 mod removal;
 mod secrets;
 mod selection;
 #[cfg(test)]
 mod tests;
-mod traffic;
 mod validate;
 mod waves;
 
@@ -47,13 +48,12 @@ pub use implicit::join;
 pub use lifecycle::{Operation, OperationError, operate};
 pub(crate) use objects::files_of;
 pub(crate) use outcome::abandon;
-pub use outcome::{Decisions, Observations, OutcomeTracker, pending, probed_sites};
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
 pub(crate) use records::{edit_snapshots, returning_data, rollback_command};
 pub use records::{fallback, rollback_target};
+pub use release::{MemoryUse, Observations, Releases, fit_into, probed_sites, releasing};
 pub use secrets::{Contents, name_secrets};
 pub use selection::keep_existing;
-pub use traffic::SiteCount;
 pub(crate) use validate::{check_name, check_overlap};
 
 /// The changes that a deployment needs. Empty, and without a new deployment, if the stack already
@@ -212,7 +212,7 @@ fn plan_rollback(
             later.remove(&name);
         }
     }
-    let reason = release::rollback_reason(target.number, with_data);
+    let reason = rollback_reason(target.number, with_data);
     let mut spec = target.spec.clone();
     for name in after.iter().flat_map(names) {
         if !later.contains(&name) && view.services().named(&name).is_some() {
@@ -223,7 +223,7 @@ fn plan_rollback(
     let restores = if with_data {
         volumes::planned_restores(view, target, now)?
     } else {
-        warnings.extend(release::advice(
+        warnings.extend(advice(
             target.number,
             &target.snapshots,
             &rollback_command(target),

@@ -281,6 +281,8 @@ pub(super) fn kept(spec: &StackSpec) -> StackSpec {
         start: StartMode::default().into(),
         stop_timeout_ms: None,
         keeps_existing: false,
+        monitor_ms: None,
+        rolls_like_swarm: false,
         ..spec.clone()
     };
     for secret in &mut kept.secrets {

@@ -1,6 +1,9 @@
 //! What a deployment changes.
 
-use store::Change;
+use model::Release;
+use model::release::{MemberRole, Phase};
+use store::change::Action;
+use store::{Change, Kind};
 
 /// What a deployment comes to.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -15,6 +18,64 @@ pub struct DeploymentPlan {
     pub stack_id: String,
     /// The number of the deployment: the newest existing one if nothing changes.
     pub deployment: u64,
+}
+
+impl DeploymentPlan {
+    /// Returns the release that the plan begins.
+    pub fn release(&self) -> Option<&Release> {
+        self.changes.iter().find_map(|change| match &change.action {
+            Some(Action::Create(object)) => match &object.kind {
+                Some(Kind::Deployment(deployment)) => deployment.release.as_ref(),
+                _ => None,
+            },
+            _ => None,
+        })
+    }
+
+    /// Says how the release replaces the running tasks, in one line for each way.
+    pub fn describe_release(&self) -> Vec<String> {
+        let Some(release) = self.release() else {
+            return Vec::new();
+        };
+        let rolling = match &release.rolls_because {
+            Some(reason) => format!("replaced task by task, because {reason}"),
+            None => "replaced task by task".to_owned(),
+        };
+        let ways = [
+            (
+                MemberRole::Displaced,
+                Phase::Start,
+                "removed before the new services start",
+            ),
+            (
+                MemberRole::Beside,
+                Phase::Start,
+                "started beside the old version",
+            ),
+            (MemberRole::Rolling, Phase::Start, &rolling),
+            (MemberRole::InPlace, Phase::Start, "stopped first"),
+            (
+                MemberRole::InPlace,
+                Phase::Replace,
+                "stopped first, when the others run",
+            ),
+            (
+                MemberRole::InPlace,
+                Phase::Switch,
+                "stopped first, at the switch",
+            ),
+        ];
+
+        let line = |(role, phase, way): (MemberRole, Phase, &str)| {
+            let names: Vec<&str> = release
+                .members_with(role)
+                .filter(|member| member.starts_in() == phase)
+                .map(|member| member.service.as_str())
+                .collect();
+            (!names.is_empty()).then(|| format!("{way}: {}", names.join(", ")))
+        };
+        ways.into_iter().filter_map(line).collect()
+    }
 }
 
 /// One thing that a deployment does.

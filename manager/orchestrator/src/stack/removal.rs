@@ -3,7 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use model::{Config, STACK_LABEL, Secret, Service, ServiceSpec, Stack};
+use model::release::Phase;
+use model::{
+    Config, Deployment, DeploymentOutcome, STACK_LABEL, Secret, Service, ServiceSpec, Stack,
+};
 use store::{Change, View};
 
 use super::objects::{File, files_of, uses_of_services};
@@ -48,7 +51,19 @@ pub(super) fn carry_on(view: &View, stack: &Stack) -> Plan {
 /// Removes networks that the newest deployment no longer lists, when nothing is attached to them.
 pub(super) fn prune_networks(view: &View, stack: &Stack) -> Plan {
     let mut plan = Plan::default();
-    let Some(newest) = records::newest(view, &stack.id).filter(|newest| newest.spec.prune) else {
+    // A release that is undone needs them again.
+    let prunes = |newest: &&Deployment| {
+        newest.spec.prune
+            && newest
+                .release
+                .as_ref()
+                .is_none_or(|release| release.phase() == Phase::Commit)
+            && !matches!(
+                newest.outcome(),
+                DeploymentOutcome::RolledBack | DeploymentOutcome::Replaced
+            )
+    };
+    let Some(newest) = records::newest(view, &stack.id).filter(prunes) else {
         return plan;
     };
     let named = |name: &str| {

@@ -1,11 +1,16 @@
-//! Completes a deployment of some services with the others, as they run.
+//! Decides which services a deployment has: it completes a selection with the others as they run,
+//! and finds those to remove.
 
 use std::collections::BTreeSet;
 
-use model::{MountKind, ServiceMode, ServiceSpec, StackSpec, SuspensionKind};
+use model::http::Site;
+use model::{MountKind, Service, ServiceMode, ServiceSpec, StackSpec, SuspensionKind};
 use store::View;
 
+use super::hooks;
+use super::release::members::pending_removals;
 use crate::allocator::INGRESS;
+use crate::sides::release_of;
 
 /// Adds the `untouched` services to a request, so that its record describes the whole stack. One
 /// that shares a volume with edited files sees these anyway, so it gets them and is updated.
@@ -66,6 +71,37 @@ pub fn keep_existing(view: &View, spec: &mut StackSpec) {
         }
         *requested = existing;
     }
+}
+
+/// Returns the names of the services that a deployment removes. A rollback names those that were
+/// `added_later`.
+pub(super) fn no_longer_named(
+    view: &View,
+    stack_id: &str,
+    spec: &StackSpec,
+    added_later: Option<&BTreeSet<String>>,
+) -> BTreeSet<String> {
+    let interrupted = release_of(view, stack_id);
+    let pending: BTreeSet<&String> = interrupted.into_iter().flat_map(pending_removals).collect();
+    let goes = |service: &Service| {
+        let name = &service.spec.name;
+        spec.prune
+            || added_later.is_some_and(|later| later.contains(name))
+            || pending.contains(name)
+            || hooks::is_dropped(service, spec)
+            // Only one service can have a site, so this one has been renamed.
+            || spec.services.iter().any(|listed| Site::takes_over(listed, &service.spec))
+    };
+
+    view.deployed_services_of(stack_id)
+        .filter(|service| {
+            spec.services
+                .iter()
+                .all(|named| named.name != service.spec.name)
+        })
+        .filter(|service| goes(service))
+        .map(|service| service.spec.name.clone())
+        .collect()
 }
 
 /// Removes the network that the managers attach themselves.

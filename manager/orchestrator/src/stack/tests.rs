@@ -67,12 +67,21 @@ pub(super) fn carry_on(cluster: &mut TestCluster) {
     panic!("the stack comes to no rest");
 }
 
-/// Records that the newest deployment has succeeded.
+/// Records that the newest deployment has succeeded, and removes what its release would.
 pub(super) fn succeed(cluster: &mut TestCluster) {
     let newest = super::records::newest(&cluster.state, &known(cluster).id);
     let mut record = newest.expect("a deployment").clone();
     record.set_outcome(DeploymentOutcome::Succeeded);
-    cluster.apply(vec![store::Change::update(record)]);
+
+    let members = record.release.take().unwrap_or_default().members;
+    let mut changes: Vec<store::Change> = members
+        .iter()
+        .filter(|member| member.is_leaving())
+        .filter_map(|member| cluster.state.services().named(&member.service))
+        .flat_map(|service| crate::service::remove(service))
+        .collect();
+    changes.push(store::Change::update(record));
+    cluster.apply(changes);
 }
 
 fn told(planned: &[PlannedChange]) -> Vec<String> {
@@ -209,6 +218,7 @@ fn only_what_differs_is_changed() {
     assert_eq!(up(&mut cluster, &spec), ["remove service shop_db"]);
     assert_eq!(up(&mut cluster, &spec), [""; 0]);
     // As long as it is on its way nothing takes its name.
+    succeed(&mut cluster);
     spec.services.push(service("db"));
     let error = plan(&mut cluster, &spec).expect_err("it is being removed");
     assert_eq!(
@@ -238,11 +248,13 @@ fn a_network_goes_when_nothing_is_attached_to_it_any_more() {
         ]
     );
     assert_eq!(up(&mut cluster, &spec), [""; 0]);
+    succeed(&mut cluster);
     carry_on(&mut cluster);
     let networks = |cluster: &TestCluster| cluster.state.networks().len();
     assert_eq!(networks(&cluster), 1, "its old revision may run still");
     spec.services.clear();
     up(&mut cluster, &spec);
+    succeed(&mut cluster);
     carry_on(&mut cluster);
     assert_eq!(networks(&cluster), 0);
 }
@@ -492,6 +504,14 @@ fn a_rollback_passes_over_what_did_not_work() {
         });
     });
     assert_eq!(running(&cluster.state, &known(&cluster)), Some(1));
+    let observed = super::Observations {
+        status_of: &|service| crate::status::of(&cluster.state, service, cluster.now),
+        answers: &Default::default(),
+        acks: &crate::Acks::all(),
+        now: cluster.now,
+    };
+    let steps = super::Releases::default().advance(&cluster.state, &observed, &mut String::new);
+    cluster.apply(steps.concat());
     let told = "rolled back: shop_web: 1 of 1 tasks failed";
 
     up(&mut cluster, &version(3));

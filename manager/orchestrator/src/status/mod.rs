@@ -13,6 +13,7 @@ use crate::gate::{self, clock};
 use crate::service::overtime::is_in_background;
 use crate::service::slots::{self, SlotTasks, Slots, failure};
 use crate::service::{remaining_slots, rerun, runs};
+use crate::sides::Part;
 use crate::{data, restart, rollout, stability};
 
 mod release;
@@ -79,7 +80,9 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
             .count() as u64
     };
 
-    let monitor = rollout::monitor_period(&service.spec.update.unwrap_or_default());
+    let monitor = rollout::monitor_period(
+        &Part::of(view, service).update_config(service.spec.update_config()),
+    );
     let unproven = serving
         .iter()
         .map(|task| stability::time_until_proven(task, monitor, now));

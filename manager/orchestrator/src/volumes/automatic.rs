@@ -39,7 +39,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 pub fn reconcile(view: &View, acks: &Acks, now: Timestamp, ids: Ids<'_>) -> Plan {
     let mut plan = before_release::step(view, now, &mut *ids);
     if plan.is_empty() {
-        let mut pending = crate::stack::pending(view);
+        let mut pending = crate::stack::releasing(view).map(|(deployment, _)| deployment);
         let changes =
             pending.find_map(|deployment| rollback::step(view, deployment, now, &mut *ids));
         plan.changes = changes.unwrap_or_default();

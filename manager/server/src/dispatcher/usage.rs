@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use api::v1::{NodeUsage, TaskUsage};
 use orchestrator::autoscale::Usage;
+use orchestrator::stack::MemoryUse;
 use store::View;
 
 /// Older reports are ignored.
@@ -89,6 +90,17 @@ impl Usages {
     pub(crate) fn of_node(&self, node_id: &str, now: Instant) -> Option<NodeUsage> {
         let (usage, at) = self.nodes.get(node_id)?;
         (now.duration_since(*at) < MAX_AGE).then_some(*usage)
+    }
+
+    /// Returns the memory that the tasks use and the nodes have left.
+    pub(crate) fn memory(&self, now: Instant) -> MemoryUse {
+        let of_task = |id: &String| Some((id.clone(), self.of_task(id, now)?.memory_bytes));
+        let of_node =
+            |id: &String| Some((id.clone(), self.of_node(id, now)?.memory_headroom_bytes?));
+        MemoryUse {
+            tasks: self.tasks.keys().filter_map(of_task).collect(),
+            headroom: self.nodes.keys().filter_map(of_node).collect(),
+        }
     }
 
     /// A task or a node is gone.

@@ -78,7 +78,10 @@ pub(crate) async fn deploy(
             Some(adoption) => stack::adopt(view, &spec, adoption, now(), ids),
             None => stack::deploy(view, &spec, "stack up", now(), ids),
         };
-        let mut plan = planned.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let mut plan = planned.map_err(|error| match error {
+            StackError::Watching { .. } => Status::aborted(error.to_string()),
+            _ => Status::invalid_argument(error.to_string()),
+        })?;
         // The plans of a deploy key cost nothing, so they must not confirm a guess.
         if key_id.is_none() {
             exposure::check_changes(view, &plan.changes).map_err(failure::exposure)?;
@@ -253,6 +256,15 @@ async fn carry_out(
     name_or_id: &str,
     decide: impl Fn(&View) -> Result<DeploymentPlan, Status>,
 ) -> Result<DeployStackReply, Status> {
+    let decide = |view: &View| -> Result<DeploymentPlan, Status> {
+        let mut plan = decide(view)?;
+        let usages = manager.dispatcher().usages();
+        let memory = usages.memory(std::time::Instant::now());
+        drop(usages);
+        stack::fit_into(view, &mut plan, &memory);
+        Ok(plan)
+    };
+
     let mut view = manager.read().await?;
     if plan_only {
         let decided = decide(&view)?;
@@ -275,7 +287,7 @@ async fn carry_out(
                 deployment.actor = actor::current();
                 request_id.clone_into(&mut deployment.request_id);
             }
-            let changes = std::mem::take(&mut deploy.changes);
+            let changes = deploy.changes.clone();
             admit_networks(&changes)?;
             decided = Some(deploy);
             check_size("the deployment", &changes)?;
@@ -329,6 +341,7 @@ fn reply(mut decided: DeploymentPlan, version: u64) -> DeployStackReply {
     let rollback_to = new_deployment(&mut decided.changes).and_then(|new| new.rollback_to);
     DeployStackReply {
         rollback_to: rollback_to.unwrap_or(0),
+        release: decided.describe_release(),
         stack_id: decided.stack_id,
         deployment: decided.deployment,
         changes: decided.planned.into_iter().map(show_planned).collect(),
@@ -411,6 +424,10 @@ fn show(view: &View, stack: &Stack, now: Timestamp, problems: &Problems) -> Stac
         deployments: Vec::new(),
         version: view.version(),
         running: 0,
+        undone: view
+            .deployments()
+            .get(&Deployment::id_of(&stack.id, stack.deployment))
+            .is_some_and(|newest| newest.outcome() == model::DeploymentOutcome::RolledBack),
     }
 }
 

@@ -45,6 +45,13 @@ pub(super) fn config(config: &Config) -> Config {
 pub(super) fn deployment(deployment: &Deployment) -> Deployment {
     let mut deployment = deployment.clone();
     deployment.request_id.clear();
+    for member in deployment
+        .release
+        .iter_mut()
+        .flat_map(|release| &mut release.members)
+    {
+        member.before = None;
+    }
     for secret in &mut deployment.spec.secrets {
         secret.data = Bytes::new();
     }

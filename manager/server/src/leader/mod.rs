@@ -49,7 +49,7 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(images::keep(manager.clone()));
                 works.spawn(certificates::maintain(manager.clone()));
                 works.spawn(requests::judge_updates(manager.clone()));
-                works.spawn(deployments::record_results(manager.clone()));
+                works.spawn(deployments::run_releases(manager.clone()));
                 works.spawn(findings::make_when_wanted(manager.clone()));
                 works.spawn(requests::forget_old_counts(manager.clone()));
                 works.spawn(crate::backup::scheduled::follow_schedule(manager.clone()));

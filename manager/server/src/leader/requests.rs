@@ -1,15 +1,11 @@
 //! Asks the nodes for their request counters, and shows them to the trials of updates.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::v1::CountRequestsReply;
-use diagnosis::requests::{Count, History};
 use model::Node;
 use model::http::Site;
-use orchestrator::stack::{SiteCount, probed_sites};
 use orchestrator::trials::{self, Trials};
-use store::View;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
@@ -55,7 +51,7 @@ pub(super) async fn judge_updates(manager: Manager) {
 }
 
 /// Chooses the sites that are probed in the next round. Returns whether any update is judged.
-fn choose_probes(manager: &Manager) -> bool {
+pub(super) fn choose_probes(manager: &Manager) -> bool {
     let view = manager.replica().view();
     let sites = trials::sites_to_probe(&view);
     let is_needed = !sites.is_empty() || trials::judged(&view).next().is_some();
@@ -112,30 +108,6 @@ pub(crate) async fn count(manager: &Manager, stack: &str) -> Result<CountRequest
         services: services.collect(),
         silent_nodes,
     })
-}
-
-/// Returns the requests that the nodes have reported until now, by service ID.
-pub(super) fn site_counts(manager: &Manager, view: &View) -> BTreeMap<String, SiteCount> {
-    let counts = manager.dispatcher().requests();
-    let mut sites = BTreeMap::<String, SiteCount>::new();
-    for id in counts.totals.keys() {
-        let count = counts.sites.of(id).map(History::sum).unwrap_or_default();
-        sites.entry(id.clone()).or_default().ended = Count {
-            total: count.total,
-            failed: count.failed,
-        };
-    }
-    for (name, waiting) in counts.waiting.values().flatten() {
-        if let Some(service) = view.services().named(name) {
-            let site = sites.entry(service.id.clone()).or_default();
-            site.waiting = site.waiting.saturating_add(*waiting);
-        }
-    }
-    for site in probed_sites(view) {
-        sites.entry(site.id.clone()).or_default().probes =
-            trials::answers_of(view, site, &counts.answers);
-    }
-    sites
 }
 
 /// Learns of the transfers since the last heartbeats, before a stop that no trial precedes.

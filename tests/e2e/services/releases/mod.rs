@@ -1,5 +1,7 @@
 //! A rollback returns the code, and with `--with-data` the data too, in a project and in a stack.
 
+mod whole;
+
 use tests::databases::{programs, version};
 use tests::{Cluster, Running, wait};
 
@@ -203,10 +205,12 @@ fn a_reverted_file_is_told_the_deployment_that_has_its_data() {
 
 #[test]
 fn a_migration_that_fails_late_fails_its_deployment_although_nothing_else_changes() {
-    let script = "up; sed -i 's/sleep 2;/sleep 6; exit 7;/' compose.yaml
-    code 1 minictl up -d --wait migrate; prints failed minictl compose history";
-    for nodes in [0, 1] {
-        check(nodes, NOTES, script);
+    for (nodes, code, status) in [(0, 1, "failed"), (1, 3, "'rolled back'")] {
+        let script = format!(
+            "up; sed -i 's/sleep 2;/sleep 6; exit 7;/' compose.yaml
+            code {code} minictl up -d --wait migrate; prints {status} minictl compose history"
+        );
+        check(nodes, NOTES, &script);
     }
 }
 

@@ -38,7 +38,15 @@ secrets: {keys: {content: RESTIC_PASSWORD=word}, token: {external: true}}";
     root("CHECK='test -e /run/secrets/token' minictl stack up -c admin.yml shop").ok();
     root("minictl volume drill shop_data").ok();
     ci(&format!(
-        "export IMAGE=127.0.0.1:5000/missing; CHECK=true {UP} -d; {check} {UP} -d"
+        "export IMAGE=127.0.0.1:5000/missing; {check} {UP}"
+    ))
+    .code(3);
+    root("minictl volume drill shop_data").ok();
+
+    // This kind of update pauses instead of being undone.
+    let pausing = "minictl stack deploy --resolve-image never -d -c shop.yml shop";
+    ci(&format!(
+        "export IMAGE=127.0.0.1:5000/missing; CHECK=true {pausing}; {check} {pausing}"
     ))
     .ok();
     root("minictl volume drill shop_data").refused(1, &["no current container"]);

@@ -19,6 +19,7 @@ const ROUNDS: usize = 2000;
 #[derive(Default)]
 pub(crate) struct Leader {
     pub(crate) planner: Planner,
+    pub(crate) releases: stack::Releases,
     /// The events since the last round; `None` before the first.
     events: Option<Vec<Arc<[Event]>>>,
 }
@@ -96,6 +97,13 @@ impl Leader {
     pub(crate) fn most_rounds(view: &View) -> usize {
         ROUNDS + 20 * (view.services().len() + view.tasks().len())
     }
+}
+
+/// Returns when a leader looks at the releases again; `None` if there are none.
+pub(crate) fn next_look(view: &View, now: Timestamp) -> Option<Timestamp> {
+    let phases = stack::releasing(view).map(|(_, release)| release.phase_since);
+    let age = now - phases.max()?;
+    Some(now + (age / 10).max(std::time::Duration::from_millis(100)))
 }
 
 /// Ids in no order, as drawn ones are.

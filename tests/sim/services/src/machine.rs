@@ -36,6 +36,8 @@ pub struct Behaviour {
     pub volumes: Vec<String>,
     /// Where it is reported to listen, if that is known.
     pub listening: Option<model::Listening>,
+    /// Whether its front page has status 500.
+    pub answers_with_errors: bool,
 }
 
 impl Default for Behaviour {
@@ -50,6 +52,7 @@ impl Default for Behaviour {
             stop_ms: 100,
             volumes: Vec::new(),
             listening: None,
+            answers_with_errors: false,
         }
     }
 }

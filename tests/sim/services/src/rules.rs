@@ -276,7 +276,24 @@ fn one_runs(
         })
         .collect();
     running.sort_by_key(|task| (task.meta.created_at, task.revision));
-    match running.as_slice() {
+
+    // Each side of a release has slots of its own.
+    let service = view.services().get(service_id);
+    let has_sides = orchestrator::stack::releasing(view).any(|(deployment, release)| {
+        let is_own = service.is_some_and(|service| service.stack_id == deployment.stack_id);
+        is_own && (release.has_sides() || !release.retired.is_empty())
+    });
+    if !has_sides {
+        return one_of_side_runs(view, &running, is_new);
+    }
+    running.sort_by_key(|task| task.revision);
+    running
+        .chunk_by(|one, other| one.revision == other.revision)
+        .try_for_each(|side| one_of_side_runs(view, side, is_new))
+}
+
+fn one_of_side_runs(view: &View, running: &[&Arc<Task>], is_new: bool) -> Result<(), Violation> {
+    match running {
         [] | [_] => Ok(()),
         [older, newer]
             if !is_new
@@ -289,7 +306,7 @@ fn one_runs(
             Ok(())
         }
         more => Err(Violation::new(format!(
-            "slot {of:?} of service {service_id} has {} tasks that are to run: {more:#?}",
+            "a slot has {} tasks that are to run: {more:#?}",
             more.len()
         ))),
     }

@@ -112,7 +112,7 @@ fn read_update(
         return Ok(None);
     };
     let failure_action = match config.failure_action {
-        None | Some(Action::EMPTY | Action::PAUSE) => FailureAction::Pause,
+        None | Some(Action::EMPTY | Action::PAUSE) => FailureAction::Auto,
         Some(Action::CONTINUE) => FailureAction::Continue,
         Some(Action::ROLLBACK) => FailureAction::Rollback,
     };
@@ -128,6 +128,7 @@ fn read_update(
         monitor_ms: read_ms(&format!("{field}.Monitor"), config.monitor)?,
         max_failure_ratio: config.max_failure_ratio.unwrap_or_default(),
         order: order.into(),
+        is_paced: false,
     }))
 }
 
@@ -136,7 +137,7 @@ fn show_update(config: UpdateConfig) -> docker::ServiceSpecUpdateConfig {
         parallelism: Some(signed(config.parallelism)),
         delay: some(show_ns(config.delay_ms)),
         failure_action: Some(match config.failure_action() {
-            FailureAction::Pause => Action::PAUSE,
+            FailureAction::Auto | FailureAction::Pause => Action::PAUSE,
             FailureAction::Continue => Action::CONTINUE,
             FailureAction::Rollback => Action::ROLLBACK,
         }),

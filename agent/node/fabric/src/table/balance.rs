@@ -89,7 +89,7 @@ impl Balance {
                 STANDBY_VIPS,
                 &[Type::Address],
                 &[Type::Verdict],
-                sizes(&vips, chains::standby_vip),
+                sizes(&vips, chain_names::standby_vip),
             ),
             map(
                 STANDBY_BACKENDS,
@@ -158,7 +158,7 @@ impl Balance {
                 VIPS,
                 &[Type::Address],
                 &[Type::Verdict],
-                sizes(&vips, chains::vip),
+                sizes(&vips, chain_names::vip),
             ),
             map(
                 BACKENDS,
@@ -170,7 +170,7 @@ impl Balance {
                 PORTS,
                 &[Type::Protocol, Type::Port],
                 &[Type::Verdict],
-                sizes(&ports, chains::port),
+                sizes(&ports, chain_names::port),
             ),
             map(
                 TARGETS,

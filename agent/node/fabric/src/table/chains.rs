@@ -6,32 +6,8 @@ use network::nft::clause::{Clause, Is};
 use network::nft::table::{Chain, Hook, HookPoint, LOOPBACK};
 
 use super::balance::Balance;
+use super::chain_names::{from, port, standby_vip, to, vip};
 use super::*;
-
-/// The chain that says what a bridge's endpoints may send.
-pub(super) fn from(bridge: &str) -> String {
-    format!("from-{bridge}")
-}
-
-/// The chain that says whom a bridge's endpoints may call.
-pub(super) fn to(bridge: &str) -> String {
-    format!("to-{bridge}")
-}
-
-/// The chain that picks one of `of` backends of a virtual address.
-pub(super) fn vip(of: usize) -> String {
-    format!("vip-{of}")
-}
-
-/// The chain that picks one of `of` backends of a virtual address on the standby side.
-pub(super) fn standby_vip(of: usize) -> String {
-    format!("standby-vip-{of}")
-}
-
-/// The chain that picks one of `of` backends of a published port.
-pub(super) fn port(of: usize) -> String {
-    format!("port-{of}")
-}
 
 pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
     let mut chains = vec![

@@ -32,6 +32,7 @@
 //! service, which a rule draws.
 
 mod balance;
+mod chain_names;
 mod chains;
 #[cfg(test)]
 pub(crate) mod samples;
@@ -250,13 +251,13 @@ fn links(fabric: &Fabric) -> Vec<Set> {
             SOURCES,
             &[Type::Link],
             &[Type::Verdict],
-            verdicts(chains::from),
+            verdicts(chain_names::from),
         ),
         map(
             DESTINATIONS,
             &[Type::Link],
             &[Type::Verdict],
-            verdicts(chains::to),
+            verdicts(chain_names::to),
         ),
     ]
 }

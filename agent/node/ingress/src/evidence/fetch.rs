@@ -1,16 +1,16 @@
 //! Fetches the front page from one task as a browser would: with redirects and cookies.
 
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::time::Duration;
 
-use http::header::{ACCEPT, CONTENT_TYPE, COOKIE, HOST, LOCATION, SET_COOKIE, USER_AGENT};
-use http::{HeaderMap, Request, Response, Uri};
+use http::header::{ACCEPT, CONTENT_TYPE, COOKIE, HOST, LOCATION, USER_AGENT};
+use http::{Request, Response, Uri};
 use hyper::body::{Body, Incoming};
 use model::http::Page;
 use tokio::time::timeout;
 
+use super::cookies::Cookies;
 use crate::backend::{Backend, Target};
 use crate::config::Route;
 use crate::proxy::upstream;
@@ -25,7 +25,6 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 const BODY_TIMEOUT: Duration = Duration::from_millis(200);
 const MAX_BODY_BYTES: usize = 2 << 20;
 const MAX_REDIRECTS: usize = 10;
-const MAX_COOKIES: usize = 32;
 
 /// Where the front page of a site is, for its visitors.
 #[derive(Debug)]
@@ -37,11 +36,6 @@ pub(super) struct Location {
     /// Whether the tasks get requests without the site's path.
     strips_path: bool,
 }
-
-/// The cookies that one task has set, by name. Without them, some applications would store a new
-/// session for each probe.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Cookies(BTreeMap<String, String>);
 
 impl Location {
     pub(super) fn of(route: &Route, has_tls: bool) -> Location {
@@ -174,29 +168,6 @@ async fn read(response: &mut Response<Incoming>) -> Page {
     .await;
 
     Page::of(response.status().as_u16(), &bytes, is_whole == Ok(true))
-}
-
-impl Cookies {
-    fn remember(&mut self, headers: &HeaderMap) {
-        let pairs = headers.get_all(SET_COOKIE).iter().filter_map(|header| {
-            let pair = header.to_str().ok()?.split(';').next()?;
-            pair.trim().split_once('=')
-        });
-        for (name, value) in pairs {
-            if self.0.len() < MAX_COOKIES || self.0.contains_key(name) {
-                self.0.insert(name.to_owned(), value.to_owned());
-            }
-        }
-    }
-
-    fn header(&self) -> Option<String> {
-        let pairs: Vec<String> = self
-            .0
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
-        (!pairs.is_empty()).then(|| pairs.join("; "))
-    }
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //!
 //! The access log, the history and the metrics have all failures.
 
+mod cookies;
 mod fetch;
 mod memory;
 pub(crate) mod probe;
@@ -20,7 +21,7 @@ use model::ResponseCounts;
 use crate::clock;
 use crate::mutex::lock;
 use crate::upload::Progress;
-use fetch::Cookies;
+use cookies::Cookies;
 use memory::Memory;
 pub(crate) use memory::{Fingerprint, Visit};
 use visitors::{FailedVisitors, Reputation};

@@ -143,8 +143,14 @@ impl FrontPage {
         let task = &backend.evidence;
         let _wait = task.begin_wait(None);
         let mut cookies = lock(&task.slow_path).cookies.clone();
+        let was_refusing = backend.is_refusing();
         let fetched = self.location.fetch(backend, &self.target, &mut cookies);
         let page = fetched.await;
+
+        // A first start may take minutes, and only a visitor who is refused makes that a problem.
+        if !was_refusing && self.has_never_worked() {
+            backend.forget_refusal();
+        }
 
         let mut findings = lock(&task.slow_path);
         findings.cookies = cookies;
@@ -187,6 +193,11 @@ impl FrontPage {
         } else {
             findings.awaits_recovery = false;
         }
+    }
+
+    fn has_never_worked(&self) -> bool {
+        let service = self.service();
+        service.good_probe_at.load(Relaxed) == 0 && !service.has_worked.load(Relaxed)
     }
 
     /// Returns false for a site that works, but whose front page never has.

@@ -295,9 +295,6 @@ impl State {
                 self.site(route)
             };
             let counters = self.counters.entry(route.service.clone()).or_default();
-            if route.is_standby {
-                continue;
-            }
             let backends: Vec<_> = route
                 .backends
                 .iter()
@@ -307,7 +304,7 @@ impl State {
                 .traffic
                 .entry(traffic_key(route))
                 .or_insert_with(|| Arc::new(SiteCounters::new()));
-            if !route.is_only_probed {
+            if !route.is_only_probed && !route.is_standby {
                 traffic.set_maintenance(!route.options.maintenance.is_empty());
             }
             let target = Arc::new(Target {
@@ -330,6 +327,9 @@ impl State {
             if route.is_probed {
                 let page = FrontPage::new(route, target.clone(), listener.tls);
                 self.front_pages.push(Arc::new(page));
+            }
+            if route.is_standby {
+                continue;
             }
             let names = [&route.hosts[..], &route.options.redirect_from].concat();
             if !route.thumbprint.is_empty() {

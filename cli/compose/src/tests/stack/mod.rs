@@ -242,7 +242,8 @@ fn updates() {
     let update = UpdateConfig {
         parallelism: 1,
         delay_ms: 0,
-        failure_action: FailureAction::Pause as i32,
+        failure_action: FailureAction::Auto as i32,
+        is_paced: false,
         monitor_ms: 0,
         max_failure_ratio: 0.0,
         order: UpdateOrder::Auto as i32,
@@ -256,6 +257,7 @@ fn updates() {
                 "deploy: {update_config: {parallelism: 0}}",
                 Some(UpdateConfig {
                     parallelism: 0,
+                    is_paced: true,
                     ..update
                 }),
             ),

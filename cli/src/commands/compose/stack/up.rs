@@ -35,6 +35,7 @@ pub(super) fn up(
         detach,
         wait,
         wait_timeout,
+        monitor,
         with_registry_auth,
         create,
         no_deps,
@@ -83,6 +84,7 @@ pub(super) fn up(
     };
     let mut spec = request.spec(stack, source, invocation)?;
     spec.stop_timeout_ms = timeout.milliseconds();
+    spec.monitor_ms = monitor.map(spec::duration::whole_millis);
     if no_start {
         spec.set_start(StartMode::Nothing);
     }

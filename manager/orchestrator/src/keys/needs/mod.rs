@@ -43,6 +43,8 @@ pub(super) fn of(view: &View, spec: &StackSpec, builds: &[BuildSpec]) -> BTreeMa
         start: _,
         stop_timeout_ms: _,
         keeps_existing: _,
+        monitor_ms: _,
+        rolls_like_swarm: _,
     } = spec;
 
     let mut needs = RequiredAllowances {

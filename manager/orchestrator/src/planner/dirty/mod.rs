@@ -108,8 +108,9 @@ impl Dirty {
                 }
             }
             EventObject::VolumeOperation(operation) => self.note_tasks_on(view, &operation.from),
-            EventObject::Deployment(deployment) if deployment.rollback_to.is_some() => {
-                // All services rest while a rollback returns data.
+            EventObject::Deployment(deployment) => {
+                // Its release says what its services do, and when unused networks may go.
+                self.stacks.insert(deployment.stack_id.clone());
                 let services = view.services_of(&deployment.stack_id);
                 self.services
                     .extend(services.map(|service| service.id.clone()));
@@ -119,7 +120,6 @@ impl Dirty {
             | EventObject::Config(_)
             | EventObject::SiteCertificate(_)
             | EventObject::Revision(_)
-            | EventObject::Deployment(_)
             | EventObject::Secret(_) => {}
         }
     }

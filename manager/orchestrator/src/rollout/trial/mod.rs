@@ -19,9 +19,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::http::Site;
-use model::{Dependency, FailureAction, ResponseCounts, ServiceSpec, SiteBaseline};
+use model::{Dependency, FailureAction, ResponseCounts, Service, ServiceSpec, SiteBaseline, Task};
 
 use super::{DEFAULT_MONITOR, monitor_period};
+use crate::acks::TaskResponses;
 use site::SiteTrial;
 
 /// How long the baseline waits for a site that doesn't answer.
@@ -31,6 +32,9 @@ pub const LISTEN_ADVICE: &str = "check that it listens on 0.0.0.0, not only on l
 /// What to do about a good release that has failed by [`start_timeout`].
 pub const SLOW_START_ADVICE: &str =
     "if it needs longer to start, give it a health check, or raise x-gate-timeout";
+
+/// The text of a verdict that only waits for time to pass.
+pub(crate) const LASTING: &str = "checking that the new version lasts";
 
 const START_TIMEOUT: Duration = Duration::from_mins(1);
 /// A database may convert or recover its files before it listens.
@@ -46,6 +50,14 @@ pub fn start_timeout(service: &ServiceSpec) -> Duration {
         START_TIMEOUT_WITH_DATA
     } else {
         START_TIMEOUT
+    }
+}
+
+/// Returns the [`start_timeout`] for a task that may install or migrate data before it listens.
+pub fn slow_start_timeout(service: &ServiceSpec) -> Duration {
+    match service.gate.timeout_ms {
+        0 => START_TIMEOUT_WITH_DATA,
+        own => Duration::from_millis(own),
     }
 }
 
@@ -85,6 +97,24 @@ pub struct Reading {
     pub answers: ResponseCounts,
 }
 
+impl Reading {
+    /// Returns what each node has counted for a task of a site.
+    pub(crate) fn of_task<'a>(
+        site: &'a Service,
+        task: &'a Task,
+        role: Role,
+        answers: &'a TaskResponses,
+    ) -> impl Iterator<Item = Reading> {
+        let by_node = answers.get(&task.id).into_iter().flatten();
+        by_node.map(move |(node_id, answers)| Reading {
+            site: site.spec.name.clone(),
+            source: format!("{node_id}/{}", task.id),
+            role,
+            answers: *answers,
+        })
+    }
+}
+
 /// What a task is to an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -115,8 +145,8 @@ pub struct Trial {
     limits: Limits,
     /// When the new tasks began to get requests.
     began: Option<Duration>,
-    /// Why the release has failed, once it has.
-    failure: Option<String>,
+    /// The site that has failed, and why, once one has.
+    failure: Option<(String, String)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -129,18 +159,67 @@ impl Trial {
     /// Creates the trial of an update of `service`. `margins` has the [`margin_of`] each site, by
     /// its name, and `own_name` is the name that the service itself has there if it is a site.
     pub fn new(service: &ServiceSpec, own_name: &str, margins: &BTreeMap<String, u32>) -> Trial {
-        let site = |(name, margin): (&String, &u32)| {
-            (name.clone(), SiteTrial::new(name == own_name, *margin))
-        };
         Trial {
-            sites: margins.iter().map(site).collect(),
             limits: Limits {
                 monitor: monitor_period(&service.update_config()),
                 start_timeout: start_timeout(service),
             },
+            ..Trial::of_sites(margins, |name| name == own_name)
+        }
+    }
+
+    /// Creates the trial of a release. `is_new` says which of the sites get new tasks.
+    pub(crate) fn of_sites(
+        margins: &BTreeMap<String, u32>,
+        is_new: impl Fn(&str) -> bool,
+    ) -> Trial {
+        let site =
+            |(name, margin): (&String, &u32)| (name.clone(), SiteTrial::new(is_new(name), *margin));
+        Trial {
+            sites: margins.iter().map(site).collect(),
+            limits: Limits {
+                monitor: Duration::ZERO,
+                start_timeout: START_TIMEOUT,
+            },
             began: None,
             failure: None,
         }
+    }
+
+    /// Sets how long the new tasks have to last.
+    pub(crate) fn set_monitor(&mut self, monitor: Duration) {
+        self.limits.monitor = monitor;
+    }
+
+    /// Sets how long the trial lasts if the sites have visitors. Otherwise one answer is enough.
+    pub(crate) fn set_time_for_visitors(&mut self, time: Duration) {
+        let has_visitors = self.sites.values().any(SiteTrial::has_visitors);
+        self.set_monitor(if has_visitors { time } else { Duration::ZERO });
+    }
+
+    pub(crate) fn set_start_timeout(&mut self, timeout: Duration) {
+        self.limits.start_timeout = timeout;
+    }
+
+    /// Stops judging a site.
+    pub(crate) fn forget_site(&mut self, name: &str) {
+        self.sites.remove(name);
+    }
+
+    /// Returns the name of the site that has failed the trial.
+    pub(crate) fn failed_site(&self) -> Option<&str> {
+        Some(&self.failure.as_ref()?.0)
+    }
+
+    /// Returns a site that fails most requests of its visitors, whatever it did before.
+    pub(crate) fn mostly_failing_site(&self) -> Option<&str> {
+        let (name, _) = self.sites.iter().find(|(_, site)| site.mostly_fails())?;
+        Some(name)
+    }
+
+    /// Whether the old tasks of a site keep failing their probes, while its new ones answer.
+    pub(crate) fn only_new_tasks_answer(&self) -> bool {
+        self.sites.values().any(SiteTrial::only_new_tasks_answer)
     }
 
     /// Whether the new tasks have begun to get requests.
@@ -186,6 +265,13 @@ impl Trial {
         }
     }
 
+    /// Notes that the service with this name stops before its successor starts.
+    pub(crate) fn note_outage_of(&mut self, service: &str) {
+        for (_, site) in self.sites.iter_mut().filter(|(name, _)| *name != service) {
+            site.note_outage();
+        }
+    }
+
     /// Notes that an old task is stopping. If a site loses requests on its pooled connections to
     /// that, it is not the fault of the release.
     pub fn note_stopping_task(&mut self) {
@@ -202,11 +288,7 @@ impl Trial {
     /// Asks for new answers of all sites, from a release that has lasted already. If they have
     /// visitors, those get a few seconds to try it too.
     pub fn repeat(&mut self) {
-        self.limits.monitor = if self.sites.values().any(SiteTrial::has_visitors) {
-            DEFAULT_MONITOR
-        } else {
-            Duration::ZERO
-        };
+        self.set_time_for_visitors(DEFAULT_MONITOR);
         self.began = None;
         for site in self.sites.values_mut() {
             site.forget_answers();
@@ -215,21 +297,37 @@ impl Trial {
 
     /// Judges the readings so far. The first call says that the new tasks get requests now.
     pub fn judge(&mut self, baseline: &[SiteBaseline], now: Duration) -> Verdict {
+        self.judge_some(|_| true, baseline, now)
+    }
+
+    /// Judges only the sites that have new tasks, because the others can't reach those yet.
+    pub(crate) fn judge_own_sites(&mut self, baseline: &[SiteBaseline], now: Duration) -> Verdict {
+        self.judge_some(SiteTrial::is_own, baseline, now)
+    }
+
+    fn judge_some(
+        &mut self,
+        is_judged: fn(&SiteTrial) -> bool,
+        baseline: &[SiteBaseline],
+        now: Duration,
+    ) -> Verdict {
         let age = now.saturating_sub(*self.began.get_or_insert(now));
         let mut verdict = if age < self.limits.monitor {
-            Verdict::Waiting("checking that the new version lasts".to_owned())
+            Verdict::Waiting(LASTING.to_owned())
         } else {
             Verdict::Ready
         };
 
-        for (name, site) in &mut self.sites {
+        for (name, site) in self.sites.iter_mut().filter(|(_, site)| is_judged(site)) {
             let before = baseline.iter().find(|before| before.site == *name);
             match site.judge(name, before, self.limits, age) {
                 Verdict::Ready => {}
                 waiting @ Verdict::Waiting(_) => verdict = waiting,
-                Verdict::Failed(why) => self.failure = self.failure.take().or(Some(why)),
+                Verdict::Failed(why) => drop(self.failure.get_or_insert((name.clone(), why))),
             }
         }
-        self.failure.clone().map_or(verdict, Verdict::Failed)
+        self.failure
+            .clone()
+            .map_or(verdict, |(_, why)| Verdict::Failed(why))
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use model::http::Page;
 use model::{ResponseCounts, SiteBaseline};
 
 use super::{Limits, Reading, Role, SLOW_START_ADVICE, Verdict};
@@ -16,6 +17,11 @@ const PERSISTENT: Duration = Duration::from_secs(3);
 const RECOVERY: Duration = Duration::from_secs(30);
 /// A request that has waited for less than this holds up no verdict.
 const USUAL_WAIT: Duration = Duration::from_secs(1);
+
+/// Fewer failed requests of visitors prove nothing.
+const MIN_FAILED: u64 = 3;
+/// Old tasks count as broken when this many probes in a row have failed.
+const MIN_FAILED_PROBES: u64 = 3;
 
 const OVERRIDE_ADVICE: &str =
     "to deploy it anyway, set deploy.update_config.failure_action to continue";
@@ -46,6 +52,11 @@ pub(super) struct SiteTrial {
     /// The age of the trial at the first and the last of the failures that are going on.
     failing_since: Option<Duration>,
     last_failure: Option<Duration>,
+    /// The page of the last probe without the release, and with it.
+    old_page: Option<Page>,
+    new_page: Option<Page>,
+    /// The number of probes that the old tasks have failed since their last good one.
+    old_failures: u64,
 }
 
 impl SiteTrial {
@@ -88,11 +99,23 @@ impl SiteTrial {
             if shows_release && !has_ever_answered(earlier) {
                 gained.unanswered_probes = 0;
             }
+            // The same holds for a waiting page, and for the 404 of a program that is starting.
+            if shows_release && earlier.is_none_or(|earlier| earlier.good_probes == 0) {
+                gained.worse_probes = 0;
+            }
 
+            if reading.role == Role::Old {
+                self.old_failures = match gained.good_probes {
+                    0 => self.old_failures + gained.probes(),
+                    _ => 0,
+                };
+            }
             if shows_release {
+                self.new_page = answers.page.or(self.new_page);
                 self.with_release.include(gained);
                 self.unjudged.include(gained);
             } else {
+                self.old_page = answers.page.or(self.old_page);
                 self.reference.insert(reading.source.clone(), answers);
                 self.without_release.include(gained);
             }
@@ -101,6 +124,15 @@ impl SiteTrial {
 
     pub(super) fn has_visitors(&self) -> bool {
         self.has_visitors
+    }
+
+    pub(super) fn mostly_fails(&self) -> bool {
+        let ResponseCounts { total, failed, .. } = self.with_release;
+        failed >= MIN_FAILED && failed > total / 2
+    }
+
+    pub(super) fn only_new_tasks_answer(&self) -> bool {
+        self.old_failures >= MIN_FAILED_PROBES && self.has_answered
     }
 
     pub(super) fn awaits_first_probe(&self) -> bool {
@@ -121,7 +153,7 @@ impl SiteTrial {
         (probes.probes() > 0 && probes.unanswered_probes == 0).then(|| SiteBaseline {
             site: name.to_owned(),
             works: probes.failed_probes == 0,
-            page: None,
+            page: self.old_page.filter(|_| probes.failed_probes == 0),
         })
     }
 
@@ -172,7 +204,10 @@ impl SiteTrial {
             return Verdict::Failed(failure);
         }
         if before.is_some() && !self.has_answered {
-            return Verdict::Waiting(format!("{name} does not answer yet"));
+            return Verdict::Waiting(match before.and_then(|before| self.shortfall(before)) {
+                Some(fault) => format!("the front page of {name} {fault} so far"),
+                None => format!("{name} does not answer yet"),
+            });
         }
 
         // Requests that hang don't fail before their visitors give up.
@@ -234,7 +269,7 @@ impl SiteTrial {
         age: Duration,
     ) -> Option<String> {
         let has_errors = before.works && news.failed_probes > 0;
-        let has_failed = has_errors || news.unanswered_probes > 0;
+        let has_failed = has_errors || news.unanswered_probes > 0 || news.worse_probes > 0;
         if news.probes() > 0 {
             self.has_answered = !has_failed;
         }
@@ -254,10 +289,10 @@ impl SiteTrial {
         };
 
         if has_failed && !is_excused && self.note_failure(age) >= max_wait {
-            let fault = if has_errors {
-                "answers with errors"
-            } else {
-                "does not answer"
+            let fault = match self.shortfall(before) {
+                Some(fault) => fault,
+                None if has_errors => "answers with errors".to_owned(),
+                None => "does not answer".to_owned(),
             };
             return Some(format!(
                 "the front page of {name} {fault} with the new version; {}",
@@ -267,11 +302,25 @@ impl SiteTrial {
 
         let timeout = limits.start_timeout;
         let silent_since = *self.silent_since.get_or_insert(age);
-        (age >= silent_since + timeout).then(|| {
-            format!(
+        if age < silent_since + timeout {
+            return None;
+        }
+        Some(match self.shortfall(before) {
+            Some(fault) => format!(
+                "the front page of {name} still {fault} with the new version after {timeout:?}; {OVERRIDE_ADVICE}"
+            ),
+            None => format!(
                 "the front page of {name} does not answer with the new version after {timeout:?}; {SLOW_START_ADVICE}; {OVERRIDE_ADVICE}"
-            )
+            ),
         })
+    }
+
+    /// Says how the last page falls short, unless its status is an error anyway.
+    fn shortfall(&self, before: &SiteBaseline) -> Option<String> {
+        let page = self.new_page.filter(|page| page.status < 500)?;
+        // A loop needs no earlier page to be an error.
+        let expected = before.page.or(page.is_loop.then(Page::default))?;
+        Some(page.shortfall(expected)?.to_string())
     }
 
     fn advice(&self) -> String {

@@ -481,6 +481,7 @@ fn pacing(config: &Option<UpdateConfig>) -> String {
         return String::new();
     };
     let action = match config.failure_action() {
+        FailureAction::Auto => "default",
         FailureAction::Pause => "pause",
         FailureAction::Continue => "continue",
         FailureAction::Rollback => "rollback",

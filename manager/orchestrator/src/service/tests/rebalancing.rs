@@ -57,8 +57,14 @@ fn tasks_are_moved_until_nodes_differ_by_one_at_most() {
         }
         for _ in 0..2 * replicas {
             world.pass(MINUTE);
-            // One task may stay beside its successor until that has lasted.
-            assert!((replicas..=replicas + 1).contains(&(world.running(&id, 1) as u64)));
+            // A task that moves stays beside its successor until that has lasted.
+            let tasks = world.tasks(&id);
+            let running = tasks
+                .iter()
+                .filter(|task| task.is_wanted() && task.is_live());
+            let slots: std::collections::BTreeSet<u64> = running.map(|task| task.slot).collect();
+            assert_eq!(slots.len() as u64, replicas);
+            assert!(world.running(&id, 1) as u64 <= replicas + 1);
         }
         let mut after: Vec<_> = counts(&world, &id)
             .into_iter()

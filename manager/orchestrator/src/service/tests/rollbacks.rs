@@ -9,6 +9,7 @@ use crate::service::roll_back;
 
 const CONFIG: UpdateConfig = UpdateConfig {
     parallelism: 1,
+    is_paced: false,
     delay_ms: 0,
     failure_action: FailureAction::Rollback as i32,
     monitor_ms: 0,

@@ -98,7 +98,7 @@ fn only_some_changes_replace_tasks() {
             1,
             false,
             &[
-                "update: none -> parallelism=0 delay=0s failure_action=pause monitor=0s max_failure_ratio=0 order=auto",
+                "update: none -> parallelism=0 delay=0s failure_action=default monitor=0s max_failure_ratio=0 order=auto",
             ],
         ),
         (&host, 2, true, &["ports: +8080:80/tcp of the task's node"]),

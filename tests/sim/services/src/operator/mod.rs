@@ -31,7 +31,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use model::{Cluster, ClusterSpec, NodeRole, NodeState, Platform, Resources};
-use orchestrator::stack::{Observations, OutcomeTracker};
+use orchestrator::stack::Observations;
 use orchestrator::volumes::{self, Fences};
 use orchestrator::{Acks, data, status};
 use scenario::{Action, Driver, Link, Node, Observation, Reply, Stage};
@@ -129,7 +129,6 @@ impl Driver for Simulation {
         loop {
             self.work();
             let version = self.state.version();
-            self.record_results();
             for command in &mut commands {
                 self.follow(command);
             }
@@ -144,7 +143,6 @@ impl Driver for Simulation {
 
     fn write_rows(&mut self, line: usize) {
         self.run_for(REST);
-        self.record_results();
         for host in &mut self.hosts {
             host.write_row(line);
         }
@@ -201,6 +199,7 @@ impl Simulation {
     /// Returns the next time at which something is due.
     fn next_time(&self) -> Timestamp {
         let mut times: Vec<Timestamp> = self.leader.planner.next_due().into_iter().collect();
+        times.extend(crate::leader::next_look(&self.state, self.now));
         for host in &self.hosts {
             host.add_due_times(&mut times);
         }
@@ -237,7 +236,7 @@ impl Simulation {
             let is_busy =
                 self.plan() || self.state.version() != version || self.hosts.iter().any(has_news);
             // Like a real leader, it does not compute orders for every version.
-            if !is_busy && !self.send_orders() {
+            if !is_busy && !self.advance_releases() && !self.send_orders() {
                 return;
             }
         }
@@ -352,18 +351,25 @@ impl Simulation {
         true
     }
 
-    /// Lets the leader record the results of deployments. Simulated sites get no requests.
-    fn record_results(&mut self) {
+    /// Lets the leader move the releases on, and returns whether any has taken a step. The
+    /// simulated services are no sites.
+    fn advance_releases(&mut self) -> bool {
         let view = &self.state;
         let now = self.now;
         let observed = Observations {
             status_of: &|service| status::of(view, service, now),
-            counts: &BTreeMap::new(),
-            counts_are_fresh: true,
+            answers: &BTreeMap::new(),
+            acks: &Acks::all(),
             now,
         };
-        let decisions = OutcomeTracker::new(Timestamp::EPOCH).look(view, &observed);
-        self.commit(decisions.changes);
+        let ids = &mut || crate::leader::new_id(&mut self.rng);
+        let steps = self.leader.releases.advance(view, &observed, ids);
+
+        let has_steps = !steps.is_empty();
+        for step in steps {
+            self.commit(step);
+        }
+        has_steps
     }
 
     fn commit(&mut self, changes: Vec<Change>) {

@@ -1,11 +1,8 @@
 //! The results of deployments, and operations on their services.
 
-use std::collections::BTreeMap;
-
 use model::{Deployment, Service};
-use orchestrator::stack::{self, Observations, Operation, OperationError, OutcomeTracker};
+use orchestrator::stack::{self, Observations, Operation, OperationError};
 use orchestrator::status;
-use spec::Timestamp;
 
 use super::World;
 use crate::leader::new_id;
@@ -32,27 +29,49 @@ impl World {
         Ok(())
     }
 
-    /// Lets the leader record the results that are known. Simulated sites get no requests.
-    pub(super) fn record_results(&mut self) {
-        let view = &self.state;
-        let now = self.now;
+    /// Lets the leader move the releases on. Returns whether any has taken a step.
+    pub(super) fn advance_releases(&mut self) -> bool {
+        self.probe_sites();
+        let acks = self.acks();
+        let Some(leader) = &mut self.leader else {
+            return false;
+        };
+        let (view, now) = (&self.state, self.now);
         let observed = Observations {
             status_of: &|service: &Service| status::of(view, service, now),
-            counts: &BTreeMap::new(),
-            counts_are_fresh: true,
+            answers: &self.answers,
+            acks: &acks,
             now,
         };
-        let decisions = OutcomeTracker::new(Timestamp::EPOCH).look(view, &observed);
-        self.commit(decisions.changes);
+        let ids = &mut || new_id(&mut self.rng);
+        let steps = leader.releases.advance(view, &observed, ids);
+
+        let has_steps = !steps.is_empty();
+        for step in steps {
+            self.commit(step);
+            if self.loses_leader() {
+                break;
+            }
+        }
+        has_steps
     }
 
-    /// Returns the next time at which a task of a pending deployment is proven.
-    pub(super) fn next_proof(&self) -> Option<Timestamp> {
-        stack::pending(&self.state)
-            .flat_map(|deployment| self.state.services_of(&deployment.stack_id))
-            .map(|service| status::of(&self.state, service, self.now).unproven)
-            .filter(|unproven| !unproven.is_zero())
-            .map(|unproven| self.now + unproven)
-            .min()
+    /// Probes each running task of the sites once. Simulated sites have no visitors.
+    fn probe_sites(&mut self) {
+        let view = &self.state;
+        let sites = stack::probed_sites(view);
+        for site in sites.iter().filter_map(|name| view.services().named(name)) {
+            for task in view.tasks_of(&site.id).filter(|task| task.status.routable) {
+                let revision = view.revision(&site.id, task.revision);
+                let image = revision.and_then(|known| self.images.get(&known.task.container.image));
+                let by_node = self.answers.entry(task.id.clone()).or_default();
+                let counts = by_node.entry(task.node_id.clone()).or_default();
+                if image.is_some_and(|image| image.answers_with_errors) {
+                    counts.failed_probes += 1;
+                } else {
+                    counts.good_probes += 1;
+                }
+            }
+        }
     }
 }

@@ -32,6 +32,16 @@ impl World {
         self.dies_after = Some(commits);
     }
 
+    /// Counts a transaction of the leader. Returns whether it was its last one.
+    pub(super) fn loses_leader(&mut self) -> bool {
+        self.dies_after = self.dies_after.map(|left| left.saturating_sub(1));
+        let dies = self.dies_after.take_if(|left| *left == 0).is_some();
+        if dies {
+            self.kill_leader();
+        }
+        dies
+    }
+
     /// How long nodes take to program a change, on average, in milliseconds.
     pub fn program_in(&mut self, ms: u64) {
         for machine in self.machines.values_mut() {

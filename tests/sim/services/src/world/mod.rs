@@ -20,7 +20,7 @@ use orchestrator::{Acks, autoscale, check, service, stack};
 use spec::Timestamp;
 use store::{Change, Event, EventKind, EventObject, State, Transaction, View};
 
-use crate::leader::{Leader, new_id};
+use crate::leader::{Leader, new_id, next_look};
 use crate::machine::{Behaviour, Images, Machine};
 use crate::rng::Rng;
 use crate::rules::{self, Machines, Rules};
@@ -50,6 +50,8 @@ pub struct World {
     /// Most changes of one transaction.
     step: usize,
     rules: Rules,
+    /// The counters of the probes of sites.
+    answers: orchestrator::trials::TaskResponses,
     /// The number of slots that have to serve after every commit, by service.
     guarded: BTreeMap<String, usize>,
     term: u64,
@@ -77,6 +79,7 @@ impl World {
             dies_after: None,
             step: usize::MAX,
             rules: Rules::default(),
+            answers: BTreeMap::new(),
             guarded: BTreeMap::new(),
             term: 1,
             commits: 0,
@@ -160,7 +163,8 @@ impl World {
         self.report_storage();
         let rng = &mut self.rng;
         let ids = &mut || new_id(rng);
-        let deploy = stack::deploy(&self.state, spec, "stack up", self.now, ids)?;
+        let mut deploy = stack::deploy(&self.state, spec, "stack up", self.now, ids)?;
+        stack::fit_into(&self.state, &mut deploy, &stack::MemoryUse::default());
         self.commit(deploy.changes);
         Ok(deploy.warnings)
     }
@@ -396,8 +400,7 @@ impl World {
             let leader = self.leader.get_or_insert_default();
             let Some(round) = leader.round(&self.state, &acks, self.now, &mut self.rng) else {
                 self.nothing_is_left();
-                self.record_results();
-                return any;
+                return self.advance_releases() || any;
             };
             any = true;
             if !round.into_iter().all(|changes| self.carry_out(changes)) {
@@ -413,13 +416,8 @@ impl World {
         while changes.peek().is_some() {
             let step: Vec<_> = changes.by_ref().take(self.step).collect();
             self.commit(step);
-            if let Some(left) = &mut self.dies_after {
-                *left = left.saturating_sub(1);
-                if *left == 0 {
-                    self.dies_after = None;
-                    self.kill_leader();
-                    return false;
-                }
+            if self.loses_leader() {
+                return false;
             }
         }
         true
@@ -469,7 +467,7 @@ impl World {
         let next = containers
             .chain(silent)
             .chain(leader)
-            .chain(self.next_proof());
+            .chain(next_look(&self.state, self.now));
         next.filter(|at| *at > self.now).min()
     }
 

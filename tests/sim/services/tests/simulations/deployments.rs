@@ -38,6 +38,13 @@ fn service(name: &str, image: &str) -> ServiceSpec {
     spec
 }
 
+/// Lets a service stay as it is when it fails.
+fn pausing(mut spec: ServiceSpec) -> ServiceSpec {
+    let update = spec.update.get_or_insert_default();
+    update.set_failure_action(FailureAction::Pause);
+    spec
+}
+
 fn shop(image: &str) -> StackSpec {
     stack("shop", vec![service("web", image)])
 }
@@ -104,7 +111,7 @@ fn a_deployment_does_not_get_the_result_of_a_later_command() {
 #[test]
 fn a_deployment_does_not_get_the_result_of_an_earlier_one() {
     let mut world = deployed();
-    let broken = stack("shop", vec![service("other", "web:bad")]);
+    let broken = stack("shop", vec![pausing(service("other", "web:bad"))]);
     up(&mut world, &broken);
     assert_eq!(outcome(&world, 2), Failed);
     // The broken service is no longer listed, but stays.
@@ -140,7 +147,7 @@ fn there_is_no_result_until_the_old_tasks_are_gone() {
 fn a_result_stays_and_a_repetition_gets_its_own() {
     let mut world = deployed();
     let placed = where_(service("db", "db:1"), "node.labels.disk == ssd");
-    let spec = stack("shop", vec![placed]);
+    let spec = stack("shop", vec![pausing(placed)]);
     up(&mut world, &spec);
     assert_eq!(outcome(&world, 2), Failed);
     world.node("n2", &[("disk", "ssd")]);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::DependencyCondition::CompletedSuccessfully;
-use model::DeploymentOutcome::{Failed, Pending, Succeeded};
+use model::DeploymentOutcome::{Pending, RolledBack, Succeeded};
 use model::reason::sentences;
 use model::{RestartCondition, ServiceSpec, TaskState};
 use world::specs::{after, job, replicated, stack, where_};
@@ -45,7 +45,7 @@ fn has_succeeded(world: &World) -> bool {
 fn a_deployment_that_changes_only_its_migration_gets_the_result_of_that() {
     for mode in [replicated, job] {
         for restart in [RestartCondition::None, RestartCondition::OnFailure] {
-            for (image, expected) in [("slow:1", Succeeded), ("fails-late:1", Failed)] {
+            for (image, expected) in [("slow:1", Succeeded), ("fails-late:1", RolledBack)] {
                 let mut world = world();
                 for image in ["good:1", image] {
                     let mut migrate = mode("shop_migrate", image, 1);

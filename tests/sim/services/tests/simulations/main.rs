@@ -11,5 +11,6 @@ mod jobs;
 mod lifecycle;
 mod neighbours;
 mod pods;
+mod releases;
 mod scenarios;
 mod suspension;

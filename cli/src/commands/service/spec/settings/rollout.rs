@@ -153,7 +153,7 @@ fn order(word: &str) -> Result<UpdateOrder, Failure> {
 /// The action as it is typed.
 pub(crate) fn action_word(action: FailureAction) -> &'static str {
     match action {
-        FailureAction::Pause => "pause",
+        FailureAction::Auto | FailureAction::Pause => "pause",
         FailureAction::Continue => "continue",
         FailureAction::Rollback => "rollback",
     }
