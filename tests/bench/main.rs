@@ -19,6 +19,7 @@ mod recording;
 mod releases;
 mod report;
 mod row;
+mod switch;
 mod volumes;
 
 use std::process::ExitCode;
@@ -39,6 +40,7 @@ fn main() -> ExitCode {
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
         &releases::ROWS.map(|row| row.0),
+        &switch::ROWS.map(|row| row.0),
         &backups::ROWS.map(|row| row.0),
         &distance::ROWS.map(|row| row.0),
         &applications::ROWS.map(|row| row.0),
@@ -76,6 +78,7 @@ fn main() -> ExitCode {
     let others = [
         &volumes::ROWS[..],
         &releases::ROWS,
+        &switch::ROWS,
         &backups::ROWS,
         &distance::ROWS,
         &applications::ROWS,
