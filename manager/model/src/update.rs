@@ -9,7 +9,7 @@ pub struct UpdateConfig {
     /// The pause between two batches.
     #[prost(uint64, tag = "2")]
     pub delay_ms: u64,
-    /// What is done when too many fail.
+    /// The action to take when too many tasks fail.
     #[prost(enumeration = "FailureAction", tag = "3")]
     pub failure_action: i32,
     /// How long a new task is monitored for failures; 0 for 5 s.
@@ -36,7 +36,7 @@ impl UpdateConfig {
     }
 }
 
-/// What is done when too many tasks of an update fail.
+/// The action to take when too many tasks of an update fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
 pub enum FailureAction {

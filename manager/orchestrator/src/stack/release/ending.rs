@@ -195,7 +195,7 @@ impl Step<'_, '_> {
     }
 
     /// Whether the old tasks of a service are servers that have had no new connection since a
-    /// switch. They have no work but their last requests, so nobody waits for them.
+    /// switch. They only finish their last requests, so the result does not wait for them.
     fn drains_in_background(&self, service: &Service) -> bool {
         let part = Part::of(self.view, service);
         let mut old_tasks = self.view.tasks_of(&service.id).filter(|task| {

@@ -20,7 +20,7 @@ use crate::stack::StackError;
 /// depends on the result, so this only has to catch a program that exits at once.
 const FIRST_MONITOR: Duration = Duration::from_millis(500);
 
-/// What a new release is made from.
+/// The inputs of a new release.
 pub(crate) struct Request<'a> {
     /// The state before the deployment.
     pub(crate) before: &'a View,

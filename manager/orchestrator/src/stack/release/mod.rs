@@ -37,7 +37,7 @@ pub use room::{MemoryUse, fit_into};
 /// Old tasks that drain for longer than this no longer hold up the last check of the sites.
 const MAX_DRAIN_WAIT: Duration = Duration::from_secs(30);
 
-/// What the leader knows besides the store.
+/// Facts that the leader has, and that are not in the store.
 pub struct Observations<'a> {
     /// Returns the status of a service, including the problems that nodes report for it.
     pub status_of: &'a dyn Fn(&Service) -> ServiceStatus,

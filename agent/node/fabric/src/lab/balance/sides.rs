@@ -62,7 +62,7 @@ fn a_task_calls_its_own_side_and_everybody_else_the_current_one() {
     assert_eq!(ask_names(&other, WEB), ["new"]);
     assert_eq!(ask_names(&cluster.client, "192.0.2.3:8080"), ["new"]);
 
-    // Whoever gets the address next doesn't inherit the side.
+    // The next task with this address must not inherit the side.
     cluster.on(2, |plane, _| plane.leave("old-caller").unwrap());
     assert_eq!(ask_names(&old_caller, WEB), ["new"]);
     cluster.enter(2, "ended", "shop.1", &old_caller_address);
