@@ -1,6 +1,6 @@
 //! Measures trees.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::ffi::{CStr, CString};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -24,6 +24,8 @@ pub struct Usage {
     pub content: u64,
     /// The number of its files, directories and links.
     pub entries: u64,
+    /// The number of its files that also have a name outside of it.
+    pub shared_files: u64,
 }
 
 /// Measures a file or a tree, without following symlinks. Files that are missing, or that are moved
@@ -49,7 +51,12 @@ pub fn usage(path: &Path) -> io::Result<Usage> {
             above.directory = parent.filter(|parent| identity(parent) == Ok(above.identity));
         }
     }
-    Ok(counter.usage)
+
+    let with_other_names = counter.unseen_names.values().filter(|names| **names > 0);
+    Ok(Usage {
+        shared_files: with_other_names.count() as u64,
+        ..counter.usage
+    })
 }
 
 type Identity = (libc::dev_t, libc::ino_t);
@@ -64,7 +71,8 @@ struct Level {
 #[derive(Default)]
 struct Counter {
     usage: Usage,
-    linked: HashSet<Identity>,
+    /// For each file with several names, how many of them have not been seen.
+    unseen_names: HashMap<Identity, libc::nlink_t>,
 }
 
 impl Counter {
@@ -76,7 +84,14 @@ impl Counter {
         };
         let kind = stat.st_mode & libc::S_IFMT;
         let is_directory = kind == libc::S_IFDIR;
-        if is_directory || stat.st_nlink < 2 || self.linked.insert((stat.st_dev, stat.st_ino)) {
+        let identity = (stat.st_dev, stat.st_ino);
+        let is_new = !self.unseen_names.contains_key(&identity);
+        if !is_directory && stat.st_nlink > 1 {
+            let unseen = self.unseen_names.entry(identity).or_insert(stat.st_nlink);
+            *unseen = unseen.saturating_sub(1);
+        }
+
+        if is_new {
             self.usage.entries += 1;
             self.usage.disk += stat.st_blocks as u64 * 512;
             if kind == libc::S_IFREG {
@@ -144,6 +159,8 @@ mod tests {
             directory = File::open(path("down")).unwrap();
         }
         assert_eq!(usage(top.path()).unwrap().content, 4500);
+        assert_eq!(usage(top.path()).unwrap().shared_files, 0);
+        assert_eq!(usage(&top.path().join("beside")).unwrap().shared_files, 1);
         remove_tree(top.path()).unwrap();
         assert_eq!(usage(top.path()).unwrap(), Usage::default());
     }

@@ -62,6 +62,9 @@ pub enum Change<'a> {
     Zero(u64, u64),
     /// Sets the attributes of the open file, and closes it.
     Close(Attributes),
+    /// Works like `Open`, for a file that another copy may share. If one does, this copy gets a
+    /// file of its own first.
+    OpenShared(CString, u64),
 }
 
 fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {

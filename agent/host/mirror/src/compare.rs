@@ -248,7 +248,8 @@ impl Walk<'_> {
         })
     }
 
-    /// A regular file is changed in place, so that its other names stay valid.
+    /// A regular file is changed in place, so that its other names stay valid. A shared file can't
+    /// be changed in place, so it is copied anew when its original gets a second name.
     fn file(
         &mut self,
         name: &CStr,
@@ -256,7 +257,11 @@ impl Walk<'_> {
         status: &Metadata,
         old: Option<Entry>,
     ) -> io::Result<()> {
-        let mut old = self.keep_if(old, |old| matches!(old.kind, Kind::File(_) | Kind::Reflink))?;
+        let mut old = self.keep_if(old, |old| match old.kind {
+            Kind::File(_) | Kind::Reflink => true,
+            Kind::SharedFile(_) => status.nlink() == 1,
+            Kind::Directory | Kind::Special(_) => false,
+        })?;
         let stamp = Stamp::of(status);
         if let Some(unchanged) = old.take_if(|old| old.stamp == Some(stamp)) {
             self.index.entry(unchanged)?;
@@ -276,8 +281,18 @@ impl Walk<'_> {
         }
         let name = name.to_owned();
         let attributes = attributes(status, all_of(&file)?);
+        let is_shared = old
+            .as_ref()
+            .is_some_and(|old| matches!(old.kind, Kind::SharedFile(_)));
+        let open = if is_shared {
+            Change::OpenShared
+        } else {
+            Change::Open
+        };
         let kind = if reflinks {
             Kind::Reflink
+        } else if is_shared {
+            Kind::SharedFile(status.len())
         } else {
             Kind::File(status.len())
         };
@@ -293,12 +308,12 @@ impl Walk<'_> {
 
         let is_incremental = reflinks && !is_reliable && reflinks_incrementally(&file)?;
         if is_incremental {
-            self.emit(&Change::Open(name.clone(), status.len()))?;
+            self.emit(&open(name.clone(), status.len()))?;
         } else if reflinks || old.is_some_and(|old| old.kind == Kind::Reflink) {
-            self.emit(&Change::Open(name.clone(), 0))?;
+            self.emit(&open(name.clone(), 0))?;
         }
         if !reflinks {
-            self.deferred.push(Change::Open(name, status.len()));
+            self.deferred.push(open(name, status.len()));
             self.content(&file, status.len())?;
         } else if is_reliable || self.pass == Some(Pass::Last) {
             self.sink.reflink(&file)?;

@@ -12,8 +12,8 @@ use crate::blocks::Window;
 use crate::change::{Attributes, Special, invalid, read_record, write_record};
 use crate::source::Stamp;
 
-/// Describes what a copy contains. It takes 0.2 % of the copy's size, in a file without a name: it
-/// must not outlive a power cut, after which a file may have new content and its old times.
+/// Describes what a copy contains. It takes 0.2 % of the copy's size, in a file without a name. Its
+/// stamps must not outlive a power cut, after which a file may have new content and its old times.
 #[derive(Debug)]
 pub struct Index {
     file: File,
@@ -28,10 +28,11 @@ impl Index {
     }
 
     /// Writes it for [`Index::receive`].
-    pub fn send(mut self, output: &mut dyn Write) -> io::Result<()> {
-        output.write_all(&self.file.metadata()?.len().to_le_bytes())?;
-        self.file.rewind()?;
-        io::copy(&mut self.file, output).map(drop)
+    pub fn send(&self, output: &mut dyn Write) -> io::Result<()> {
+        let mut file = &self.file;
+        output.write_all(&file.metadata()?.len().to_le_bytes())?;
+        file.rewind()?;
+        io::copy(&mut file, output).map(drop)
     }
 
     /// Reads the index of another host's copy, and stores it on the disk of `scratch`.
@@ -81,6 +82,9 @@ pub(crate) enum Kind {
     /// A regular file whose blocks are not listed.
     Reflink,
     Special(Special),
+    /// A regular file of this length that may be a hard link to a file of another copy. It has only
+    /// one name in this copy.
+    SharedFile(u64),
 }
 
 pub(crate) struct IndexReader {
@@ -170,6 +174,10 @@ impl IndexWriter {
     pub(crate) fn entry(&mut self, entry: Entry) -> io::Result<()> {
         self.has_reflinks |= entry.kind == Kind::Reflink;
         let timeless = Entry {
+            kind: match entry.kind {
+                Kind::SharedFile(length) => Kind::File(length),
+                ref kind => kind.clone(),
+            },
             attributes: without_time(&entry.attributes),
             stamp: None,
             ..entry.clone()

@@ -9,6 +9,8 @@
 //! A pass over a tree that is being written to gives an inconsistent copy, but an exact index of
 //! that copy. So a last pass with the writers stopped has little to do, and its result is exact.
 //!
+//! Without reflinks, a mirror can [share](Mirror::share) unchanged files with an earlier copy.
+//!
 //! Owners, modes, modification times, links, devices, extended attributes and holes are kept. A
 //! block of zeros becomes a hole, and sockets are left out. Symbolic links are never followed.
 //!
@@ -20,6 +22,7 @@ mod change;
 mod compare;
 mod index;
 mod local;
+mod share;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -30,4 +33,5 @@ pub use change::{Attributes, Change, Encoder, Sink, Special, decode};
 pub use compare::{Pass, compare, scan};
 pub use index::Index;
 pub use local::Mirror;
+pub use share::EarlierCopy;
 pub use writer::{Writer, check_room};

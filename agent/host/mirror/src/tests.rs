@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use proptest::prelude::*;
-use tempfile::tempdir;
+use tempfile::{TempDir, tempdir};
 
 use crate::blocks::WINDOW;
 use crate::source::SETTLE_SECONDS;
@@ -70,6 +70,16 @@ fn open(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
+fn earlier_copy(path: &Path, mirror: &Mirror) -> EarlierCopy {
+    let mut stored = Vec::new();
+    mirror.index().unwrap().send(&mut stored).unwrap();
+    EarlierCopy {
+        top: File::open(path).unwrap(),
+        index: Index::receive(&mut &*stored, path).unwrap(),
+        is_from_this_boot: true,
+    }
+}
+
 type Edit = (u8, usize, usize, u64, usize);
 
 fn edit(top: &Path, (kind, one, other, offset, length): Edit) -> io::Result<()> {
@@ -117,6 +127,38 @@ proptest! {
             prop_assert_eq!(describe(copy), describe(source));
             let found = scan(copy, copy)?;
             prop_assert_eq!(found.checksum(), index.as_ref().unwrap().checksum());
+        }
+    }
+
+    #[test]
+    fn copies_that_share_files_never_change_each_other(
+        rounds in prop::collection::vec((edits(), edits()), 2..5),
+    ) {
+        let source = tempdir()?;
+        let source = source.path();
+        let mut copies: Vec<(TempDir, Mirror)> = Vec::new();
+        let mut expected = Vec::new();
+        for (before, between_passes) in rounds {
+            let directory = tempdir()?;
+            let mut mirror = Mirror::new(directory.path().into());
+            if let Some((directory, earlier)) = copies.last() {
+                mirror.share(earlier_copy(directory.path(), earlier))?;
+            }
+            for (edits, pass) in [(before, Pass::Early), (between_passes, Pass::Last)] {
+                for change in edits.into_iter() { drop(edit(source, change)); }
+                mirror.update(source, pass)?;
+            }
+            copies.push((directory, mirror));
+            expected.push(describe(source));
+        }
+
+        // A copy only has the right numbers of links when it is alone, so each is copied again.
+        for ((directory, mirror), expected) in copies.iter().zip(expected) {
+            let alone = tempdir()?;
+            Mirror::new(alone.path().into()).update(directory.path(), Pass::Last)?;
+            prop_assert_eq!(describe(alone.path()), expected);
+            let found = scan(directory.path(), source)?;
+            prop_assert_eq!(found.checksum(), mirror.checksum());
         }
     }
 

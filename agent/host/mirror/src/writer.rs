@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, fchown, lchown};
 use std::path::Path;
 
 use rustix::fs::{
-    self, AtFlags, FallocateFlags, FileType, IFlags, Mode, OFlags, Timespec, Timestamps,
+    self, AtFlags, FallocateFlags, FileType, IFlags, Mode, OFlags, SeekFrom, Timespec, Timestamps,
 };
 use rustix::io::Errno;
 use sys::files::beneath;
@@ -18,7 +18,7 @@ use sys::tree::remove_at;
 use crate::blocks::BLOCK;
 use crate::change::{Attributes, Change, MAX_DEPTH, Sink, Special, invalid};
 use crate::index::unnamed_file;
-use crate::source::is_portable;
+use crate::source::{is_portable, pin, reopen};
 
 /// Up to this many files are synced one by one. For more, their file system is synced.
 const MAX_UNSYNCED: usize = 128;
@@ -103,7 +103,7 @@ impl Writer {
         }
     }
 
-    fn directory(&self) -> &File {
+    pub(crate) fn directory(&self) -> &File {
         self.entered.last().unwrap_or(&self.top)
     }
 
@@ -152,6 +152,43 @@ impl Writer {
             Mode::RUSR | Mode::WUSR,
         )?);
         self.file.insert(file).set_len(length)
+    }
+
+    /// Opens a file that another copy may share, without changing that copy.
+    fn open_shared(&mut self, name: &CStr, length: u64) -> io::Result<()> {
+        let pinned = pin(self.directory(), plain(name)?)?.ok_or(Errno::NOENT)?;
+        let status = pinned.metadata()?;
+        if !status.is_file() || status.nlink() == 1 {
+            return self.open(name, length);
+        }
+
+        let shared = reopen(&pinned)?;
+        fs::unlinkat(self.directory(), name, AtFlags::empty())?;
+        self.open(name, length)?;
+        self.fill_from(&shared, length.min(status.len()))
+    }
+
+    /// Copies the first `length` bytes of a file into the open one, and keeps its holes.
+    fn fill_from(&mut self, original: &File, length: u64) -> io::Result<()> {
+        let mut next = 0;
+        while next < length {
+            let mut from = match fs::seek(original, SeekFrom::Data(next)) {
+                Err(Errno::NXIO) => break,
+                found => found?,
+            };
+            next = fs::seek(original, SeekFrom::Hole(from))?;
+
+            while from < next.min(length) {
+                let part = (next.min(length) - from).min(ROOM_INTERVAL as u64) as usize;
+                self.take_room(part)?;
+                let mut to = from;
+                let copy = self.file()?;
+                if fs::copy_file_range(original, Some(&mut from), copy, Some(&mut to), part)? == 0 {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+            }
+        }
+        Ok(())
     }
 
     fn create(
@@ -233,7 +270,9 @@ impl Sink for Writer {
     fn apply(&mut self, change: &Change<'_>) -> io::Result<()> {
         self.take_room(match change {
             Change::Write(_, bytes) => bytes.len(),
-            Change::Enter(_) | Change::Open(..) | Change::Create(..) => BLOCK,
+            Change::Enter(_) | Change::Open(..) | Change::OpenShared(..) | Change::Create(..) => {
+                BLOCK
+            }
             Change::Leave(_) | Change::Remove(_) | Change::Zero(..) | Change::Close(_) => 0,
         })?;
         match change {
@@ -248,6 +287,7 @@ impl Sink for Writer {
             Change::Remove(name) => remove_at(self.directory().as_fd(), plain(name)?.to_bytes()),
             Change::Create(name, special, attributes) => self.create(name, special, attributes),
             Change::Open(name, length) => self.open(name, *length),
+            Change::OpenShared(name, length) => self.open_shared(name, *length),
             Change::Write(offset, bytes) => self.file()?.write_all_at(bytes, *offset),
             Change::Zero(offset, length) => {
                 let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
@@ -299,7 +339,7 @@ fn plain(name: &CStr) -> io::Result<&CStr> {
     }
 }
 
-fn open_directory(parent: &File, name: &CStr) -> io::Result<File> {
+pub(crate) fn open_directory(parent: &File, name: &CStr) -> io::Result<File> {
     let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     Ok(fs::openat(parent, plain(name)?, flags, Mode::empty())?.into())
 }

@@ -17,7 +17,7 @@ use crate::error::{Error, Result};
 use crate::volume::{self, Volume};
 
 /// After a longer pass, so much has changed that another one before the pause is worth its time.
-const SHORT_PASS: Duration = Duration::from_millis(500);
+pub(super) const SHORT_PASS: Duration = Duration::from_millis(500);
 
 /// The pause between two syncs beside a pass.
 const SYNC_INTERVAL: Duration = Duration::from_millis(50);
@@ -103,7 +103,7 @@ impl Capture {
 
         self.provenances = copies.provenances(&self.volumes)?;
         let at = now();
-        while_syncing(copies.base, || self.pass(copies.base, Pass::Last))?;
+        self.pass_to_disk(copies.base, Pass::Last)?;
         Ok(CaptureTiming {
             at,
             paused: Duration::ZERO,
@@ -130,6 +130,11 @@ impl Capture {
         copies
             .map(|(volume, (draft, _))| (volume.id(), draft.directory.clone()))
             .collect()
+    }
+
+    /// Makes a pass whose changes the caller is going to sync.
+    pub(super) fn pass_to_disk(&mut self, base: &Base, pass: Pass) -> Result<()> {
+        while_syncing(base, || self.pass(base, pass))
     }
 
     pub(super) fn pass(&mut self, base: &Base, pass: Pass) -> Result<()> {

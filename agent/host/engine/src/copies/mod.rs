@@ -7,7 +7,8 @@
 //! ```text
 //! volumes/NAME/                  volume.json, _data; backup.json if this host schedules backups;
 //!                                in a cluster, copy.json with its lineage, and `captured`
-//! volumes/_snapshot-ID-NAME/     the same, and copy.json: the instant that it shows, its checksum
+//! volumes/_snapshot-ID-NAME/     the same, and copy.json: the instant that it shows, its checksum;
+//!                                before a release, also the `index` of its files
 //! volumes/_replica-ID/           the same; `changes` and next.json while it is being updated
 //! volumes/_staged-ID-OPERATION/  what a move or a restore in a cluster is about to use
 //! volumes/.RANDOM/               a draft, which is removed if its process dies
@@ -23,6 +24,7 @@ mod release;
 mod replace;
 mod replica;
 mod restore;
+mod sharing;
 mod snapshot;
 mod store;
 #[cfg(test)]

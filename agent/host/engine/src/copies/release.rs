@@ -1,14 +1,16 @@
 //! The snapshots before releases. Most of one is copied while the old version runs, and the rest
-//! just before the new one starts. A rollback renames it, and so needs neither time nor room.
+//! just before the new one starts. A rollback renames it, and so needs no room.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use rustix::fs::statfs;
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, BEFORE_RESTORE};
 
-use super::capture::{Capture, CaptureTiming};
+use super::capture::{Capture, CaptureTiming, SHORT_PASS};
 use super::replace::Activation;
+use super::sharing::store_index;
 use super::store::{Place, StoredCopy, now, sync_file_system};
 use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
@@ -18,7 +20,7 @@ use crate::volume::{Volume, Volumes};
 const SHARING_FILE_SYSTEMS: [u32; 2] = [0x5846_5342, 0x9123_683e];
 
 impl Copies<'_> {
-    /// Returns the size below which volumes can get a snapshot, and still have room to grow.
+    /// Returns the bytes that snapshots may take, so that the volumes still have room to grow.
     pub fn room_for_snapshots(&self) -> Result<u64> {
         let volumes = self.base.layout.volumes();
         let disk =
@@ -38,12 +40,22 @@ impl Copies<'_> {
     /// Copies volumes without a pause, so that [`Copies::finish_snapshot`] has little to do.
     pub fn copy_ahead(&self, volumes: Vec<Volume>) -> Result<Capture> {
         let mut capture = Capture::new(*self, volumes)?;
-        // The second round takes what was written during the first, which may have been long.
-        for _ in 0..2 {
-            capture.pass(self.base, mirror::Pass::Early)?;
-            sync_file_system(&self.base.layout.volumes())?;
+        for (volume, (_, mirror)) in capture.volumes.iter().zip(&mut capture.copies) {
+            self.share_last_snapshot(volume, mirror)?;
+        }
+
+        // After a long round, a second one takes what was written meanwhile.
+        let began = Instant::now();
+        self.catch_up(&mut capture)?;
+        if began.elapsed() > SHORT_PASS {
+            self.catch_up(&mut capture)?;
         }
         Ok(capture)
+    }
+
+    fn catch_up(&self, capture: &mut Capture) -> Result<()> {
+        capture.pass_to_disk(self.base, mirror::Pass::Early)?;
+        sync_file_system(&self.base.layout.volumes())
     }
 
     /// Makes snapshots of the copies. A volume that has one with this name already keeps that.
@@ -54,6 +66,9 @@ impl Copies<'_> {
         }
 
         let taken = capture.finish(*self)?;
+        for (draft, mirror) in &capture.copies {
+            store_index(draft, mirror)?;
+        }
         self.publish(capture, &place, taken.at)?;
         Ok(taken)
     }

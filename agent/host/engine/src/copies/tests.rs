@@ -255,3 +255,41 @@ fn a_replica_is_only_overwritten_by_a_volume_that_descends_from_it() {
     replicate("old").unwrap();
     assert_eq!(texts(), ["old", "old", "new", "new"]);
 }
+
+#[test]
+fn snapshots_before_releases_share_files_until_one_becomes_the_volume() {
+    let Some(hosts) = Hosts::new() else { return };
+    let copies = hosts.from.copies();
+    let volume = &hosts.volumes[0];
+    let take = |name: &str| {
+        let capture = copies.copy_ahead(vec![volume.clone()]).unwrap();
+        let taken = copies.finish_snapshot(capture, name).unwrap();
+        let snapshot = copies.find_snapshot(&volume.id(), name).unwrap().unwrap();
+        (snapshot.volume.path, taken.at)
+    };
+    let read = |directory: &std::path::Path| {
+        ["logo", "file"].map(|name| fs::read_to_string(directory.join(name)).unwrap())
+    };
+
+    fs::write(volume.path.join("logo"), "logo").unwrap();
+    hosts.write("one");
+    let (first, taken_at) = take("before-release-1");
+    hosts.write("two");
+    let (second, _) = take("before-release-2");
+    assert_eq!(read(&first), ["logo", "one"]);
+    assert_eq!(read(&second), ["logo", "two"]);
+    // Copies with reflinks have no index, and share blocks instead.
+    if second.with_file_name("index").exists() {
+        assert_eq!(sys::tree::usage(&second).unwrap().shared_files, 1);
+        assert_eq!(copies.size_of_next_snapshot(volume).unwrap(), 0);
+    }
+
+    copies
+        .return_to(volume, "before-release-1", taken_at)
+        .unwrap();
+    assert_eq!(read(&volume.path), ["logo", "one"]);
+    fs::write(volume.path.join("logo"), "spoiled").unwrap();
+    assert_eq!(read(&second), ["logo", "two"]);
+    let place = Place::Snapshot("before-release-2".to_owned());
+    copies.verify_copies(&hosts.volumes[..1], &place).unwrap();
+}

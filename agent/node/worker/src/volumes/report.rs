@@ -11,7 +11,7 @@ use model::volume::{LocalCopies, Replica, VolumeSnapshot};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-use super::state::{VolumeActivity, Volumes};
+use super::state::{VolumeActivity, VolumeSize, Volumes};
 use crate::distribution::lock;
 
 /// How often the disk is looked at, for what people have done on this host.
@@ -68,22 +68,37 @@ impl Volumes {
     pub(super) async fn keep_measuring(&self) {
         loop {
             let began = Instant::now();
-            let measure = |engine: &Engine| {
-                let live = engine
-                    .copies()
-                    .list()?
-                    .into_iter()
-                    .filter(|copy| copy.place == Place::Live && is_named(copy));
-                Ok(live
-                    .map(|copy| (copy.volume.id(), engine::size_of_tree(&copy.volume.path)))
-                    .collect())
-            };
             if let Ok(sizes) = self.blocking(measure).await {
                 lock(&self.news).sizes = sizes;
             }
             sleep(MEASURE_INTERVAL.max(began.elapsed() * 100)).await;
         }
     }
+}
+
+/// Returns the sizes of the named volumes, by their IDs.
+fn measure(engine: &Engine) -> engine::Result<BTreeMap<String, VolumeSize>> {
+    let copies = engine.copies();
+    let mut sizes = BTreeMap::new();
+    for copy in copies.list()? {
+        if copy.place != Place::Live || !is_named(&copy) {
+            continue;
+        }
+
+        // A volume is only compared with its last snapshot if a full copy would not fit.
+        let bytes = engine::size_of_tree(&copy.volume.path);
+        let next_snapshot = if bytes < copies.room_for_snapshots()? {
+            bytes
+        } else {
+            copies.size_of_next_snapshot(&copy.volume)?
+        };
+        let size = VolumeSize {
+            bytes,
+            next_snapshot,
+        };
+        sizes.insert(copy.volume.id(), size);
+    }
+    Ok(sizes)
 }
 
 fn is_named(copy: &StoredCopy) -> bool {
@@ -102,10 +117,13 @@ struct LocalVolumes {
 }
 
 impl LocalVolumes {
-    fn on(engine: &Engine, mut sizes: BTreeMap<String, u64>) -> engine::Result<LocalVolumes> {
+    fn on(
+        engine: &Engine,
+        mut sizes: BTreeMap<String, VolumeSize>,
+    ) -> engine::Result<LocalVolumes> {
         if !sizes.is_empty() {
             let room = engine.copies().room_for_snapshots()?;
-            sizes.retain(|_, bytes| *bytes >= room);
+            sizes.retain(|_, size| size.next_snapshot >= room);
         }
 
         Ok(LocalVolumes {
@@ -151,7 +169,7 @@ fn describe(seen: LocalVolumes, mut news: VolumeActivity, orders: &VolumeOrders)
                 holding.is_folder = is_folder;
                 holding.provenance = info.provenance.map(Into::into);
                 holding.lacks_room = seen.too_large.contains(&described.id);
-                holding.bytes = news.sizes.remove(&described.id).unwrap_or(0);
+                holding.bytes = news.sizes.remove(&described.id).unwrap_or_default().bytes;
                 holding.generation = info.live_generation;
                 holding.lineage = Some((&info.lineage).into());
                 holding.missing_marks =

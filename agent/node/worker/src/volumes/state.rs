@@ -58,10 +58,19 @@ pub(super) struct VolumeActivity {
     pub(super) steps: BTreeMap<String, StepReport>,
     /// The errors, by the ID of the volume.
     pub(super) errors: BTreeMap<String, String>,
-    /// The sizes in bytes, by the ID of the volume.
-    pub(super) sizes: BTreeMap<String, u64>,
+    /// The sizes, by the ID of the volume.
+    pub(super) sizes: BTreeMap<String, VolumeSize>,
     /// Why an image can't be pulled, by the ID of the volume and the name of the image.
     pub(super) image_errors: BTreeMap<(String, String), String>,
+}
+
+/// The result of measuring a volume.
+#[derive(Clone, Copy, Default)]
+pub(super) struct VolumeSize {
+    /// The bytes that it takes on the disk.
+    pub(super) bytes: u64,
+    /// The most bytes that its next snapshot before a release is expected to take.
+    pub(super) next_snapshot: u64,
 }
 
 impl Volumes {
