@@ -64,9 +64,15 @@ impl Location {
             let page = read(&mut response).await;
 
             let location = response.headers().get(LOCATION);
-            let next = location
+            let location = location
                 .filter(|_| response.status().is_redirection())
-                .and_then(|location| self.follow(&path, location.to_str().ok()?));
+                .map(|location| percent_encoded(location.as_bytes()));
+            // A visitor who is sent to an invalid address gets no page either.
+            if location.as_deref().is_some_and(is_invalid_url) {
+                return None;
+            }
+
+            let next = location.and_then(|location| self.follow(&path, &location));
             match next {
                 Some(next) if redirects < MAX_REDIRECTS => path = next,
                 _ => {
@@ -81,7 +87,7 @@ impl Location {
     /// Returns the path to which a redirect leads; `None` if it leaves the site.
     fn follow(&self, from: &str, location: &str) -> Option<String> {
         let location = location.split('#').next()?;
-        let path = if location.contains("://") && !location.starts_with('/') {
+        let path = if scheme_of(location).is_some() {
             let uri: Uri = location.parse().ok()?;
             // The tasks may be behind another proxy that has TLS, so another scheme is no loop.
             let is_own = uri.host()?.eq_ignore_ascii_case(&self.host)
@@ -170,6 +176,35 @@ async fn read(response: &mut Response<Incoming>) -> Page {
     Page::of(response.status().as_u16(), &bytes, is_whole == Ok(true))
 }
 
+/// Encodes the bytes of a `Location` that a URI can't have, as browsers do.
+fn percent_encoded(location: &[u8]) -> String {
+    let mut encoded = String::new();
+    for &byte in location {
+        if byte.is_ascii_graphic() && !b"\"<>`".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    encoded
+}
+
+/// Returns the scheme of an absolute reference (RFC 3986, 4.2).
+fn scheme_of(location: &str) -> Option<&str> {
+    let (scheme, _) = location.split_once(':')?;
+    (!scheme.contains(['/', '?', '#'])).then_some(scheme)
+}
+
+/// Whether an HTTP URL has no valid host, as when the variable for it is unset.
+fn is_invalid_url(location: &str) -> bool {
+    let Some(("http" | "https", rest)) = location.split_once("://") else {
+        return false;
+    };
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let host = authority.split(':').next().unwrap_or_default();
+    host.is_empty() || host.contains(['{', '}', '|', '^'])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -187,6 +222,8 @@ mod tests {
             ("https://Shop.test:8443/wiki/", Some("/wiki/")),
             ("/wiki/in?to=https://a/", Some("/wiki/in?to=https://a/")),
             ("login", Some("/wiki/old/login")),
+            ("in?to=https://a/", Some("/wiki/old/in?to=https://a/")),
+            ("/wiki/Über uns", Some("/wiki/%C3%9Cber%20uns")),
             ("?page=2", Some("/wiki/old/page?page=2")),
             ("/wikipedia", None),
             ("/", None),
@@ -194,8 +231,18 @@ mod tests {
             ("https://login.test/wiki/", None),
             ("//login.test/wiki/", None),
         ] {
-            let next = site.follow("/wiki/old/page?x", location);
+            let next = site.follow("/wiki/old/page?x", &percent_encoded(location.as_bytes()));
             assert_eq!(next.as_deref(), expected, "{location}");
+        }
+    }
+
+    #[test]
+    fn a_redirect_needs_a_host() {
+        for invalid in ["https:///login", "http://:8080/", "https://${HOST}/"] {
+            assert!(is_invalid_url(invalid), "{invalid}");
+        }
+        for valid in ["/login", "https://[::1]:80/", "app://", "http://shop.test"] {
+            assert!(!is_invalid_url(valid), "{valid}");
         }
     }
 }
