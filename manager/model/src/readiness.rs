@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use crate::{PortProtocol, PortSpec};
 
+/// The longest time for which a task gets more time to listen because it is busy.
+pub const MAX_BUSY_START: Duration = Duration::from_hours(2);
+
 /// The ports that Linux gives to a socket that asks for any (`ip_local_port_range` in ip(7)).
 const RANDOM_PORTS: RangeInclusive<u32> = 32768..=60999;
 /// A task that has listened on new ports for this long has moved to them.

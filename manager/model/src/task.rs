@@ -168,6 +168,10 @@ pub struct TaskStatus {
     /// Whether it is stopping, and has got more than the usual time for a transfer or a job.
     #[prost(bool, tag = "14")]
     pub in_overtime: bool,
+    /// How long it had been starting when it was last seen at work without an open port, in
+    /// milliseconds; 0 if it never was. Its node repeats this report while the work goes on.
+    #[prost(uint64, tag = "15")]
+    pub busy_for_ms: u64,
     /// Whether its node has frozen its processes.
     #[prost(bool, tag = "90")]
     pub paused: bool,

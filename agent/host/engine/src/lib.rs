@@ -173,6 +173,7 @@ mod workspace;
 
 pub use config::Config;
 pub use container::access::DebugSpec;
+pub use container::activity::Activity;
 pub use container::attach::AttachClient;
 pub use container::exec::TrackedExec;
 pub use container::files::writable_layer::ContainerSize;

@@ -38,6 +38,13 @@ pub fn count_connections(pid: i32) -> usize {
     count_accepted(&read_tables(&pid.to_string(), Protocol::Tcp).unwrap_or_default())
 }
 
+/// Whether the network namespace of a process has a TCP connection to another one.
+pub fn has_connection(pid: i32) -> bool {
+    let sockets = read_tables(&pid.to_string(), Protocol::Tcp).unwrap_or_default();
+    let mut sockets = sockets.iter();
+    sockets.any(|socket| socket.state == ESTABLISHED && !is_loopback(&socket.local))
+}
+
 /// Returns the sockets in the network namespace of the calling thread.
 pub(crate) fn of_this_thread(protocol: Protocol) -> Vec<Socket> {
     read_tables("thread-self", protocol).unwrap_or_default()

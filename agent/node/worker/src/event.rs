@@ -39,6 +39,6 @@ pub(crate) enum Event {
     Stopping(String, StopProgress),
     /// A container's state has changed.
     Observed(String, Container),
-    /// The ports of a task were read; `None` if that has failed.
-    Listening(String, Option<Listening>),
+    /// The ports of a task were read, and its activity if that was due; `None` if that has failed.
+    Listening(String, Option<Listening>, Option<engine::Activity>),
 }

@@ -126,6 +126,11 @@ pub trait Executor: Send + Sync + 'static {
         None
     }
 
+    /// Whether the program of a container is at work; `None` if that can't be read.
+    async fn activity(&self, _container: String) -> Option<engine::Activity> {
+        None
+    }
+
     /// Has this node's proxy probe the services with these names for the next few seconds.
     async fn probe_sites(&self, _services: Vec<String>) {}
 

@@ -49,6 +49,7 @@ mod node_request;
 mod outbox;
 mod serve;
 mod sockets;
+mod startup;
 mod state;
 pub mod step;
 mod turns;

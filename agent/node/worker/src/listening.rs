@@ -6,6 +6,8 @@ use std::time::Duration;
 use model::{ExpectedPorts, Listening, TaskState, TaskStatus};
 use tokio::time::Instant;
 
+use crate::startup::WorkWatch;
+
 const MIN_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE_WHILE_STARTING: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
@@ -16,6 +18,8 @@ pub(crate) struct PortWatch {
     first_read_at: Option<Instant>,
     listening_since: Option<Instant>,
     is_reading: bool,
+    /// The signs of work, while a port is awaited.
+    pub(crate) work: WorkWatch,
 }
 
 impl PortWatch {

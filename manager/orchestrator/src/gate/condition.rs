@@ -179,6 +179,16 @@ pub(crate) fn is_recovering(view: &View, task: &Task) -> bool {
     task.is_wanted() && task.status.health() == Health::Recovering && slots::may_live(view, task)
 }
 
+/// Whether a task has been seen at work before it listens, as during a migration. Its own service
+/// limits that time.
+fn is_busy_starting(view: &View, task: &Task) -> bool {
+    task.is_wanted()
+        && task.status.state() == TaskState::Starting
+        && task.status.busy_for_ms > 0
+        && task.expected_ports.is_some()
+        && slots::may_live(view, task)
+}
+
 /// Whether a task is running, is not unhealthy, and isn't about to stop.
 pub(crate) fn is_healthy(view: &View, task: &Task) -> bool {
     task.is_wanted()
@@ -377,8 +387,8 @@ fn rollout(on: &Service, since: Timestamp) -> (Option<&'static str>, bool) {
     }
 }
 
-/// Whether a dependency, or one of its own dependencies, is pulling its image, or copying or
-/// recovering its data. A pull may take any time, unless it has failed before.
+/// Whether a dependency, or one of its own dependencies, is pulling its image, or copying,
+/// recovering or migrating its data. A pull may take any time, unless it has failed before.
 pub(super) fn needs_time(view: &View, service: &Service) -> bool {
     let dependencies = service.spec.depends_on.iter();
     let mut found = dependencies.filter_map(|dependency| find(view, &dependency.service));
@@ -387,7 +397,8 @@ pub(super) fn needs_time(view: &View, service: &Service) -> bool {
         let prepares =
             tasks().any(|task| task.is_wanted() && task.status.state() == TaskState::Preparing);
         let has_failed = tasks().any(|task| task.status.state() >= TaskState::Failed);
-        let recovers = on.rerun.is_some() || tasks().any(|task| is_recovering(view, task));
+        let recovers = on.rerun.is_some()
+            || tasks().any(|task| is_recovering(view, task) || is_busy_starting(view, task));
         (prepares && !has_failed)
             || recovers
             || is_copying_for(view, on)
@@ -397,9 +408,12 @@ pub(super) fn needs_time(view: &View, service: &Service) -> bool {
 
 /// Whether nodes are copying volumes for the release of a service.
 fn is_copying_for(view: &View, service: &Service) -> bool {
-    view.operations().iter().any(|operation| {
-        operation.request.release.as_ref() == Some(&service.id) && operation.actor().is_some()
-    })
+    let Some(pending) = &service.release.pending else {
+        return false;
+    };
+    view.operations()
+        .iter()
+        .any(|operation| operation.request.snapshot == pending.name && operation.actor().is_some())
 }
 
 /// Whether a dependency can't recover by itself: it is stopped, a slot was given up, or it no

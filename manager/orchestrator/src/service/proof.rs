@@ -87,7 +87,11 @@ pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots
             Some(_) => trial::slow_start_timeout(&draft.service.spec),
             None => trial::start_timeout(&draft.service.spec),
         };
-        let due_at = task.meta.updated_at + timeout;
+        // Each report of a busy task begins the wait anew, unless its service has set a limit.
+        let mut due_at = task.meta.updated_at + timeout;
+        if draft.service.spec.gate.timeout_ms > 0 {
+            due_at = due_at - Duration::from_millis(task.status.busy_for_ms);
+        }
         if due_at > draft.now {
             draft.recheck_at(due_at);
             continue;

@@ -1,6 +1,7 @@
 //! What can be done with containers. What a container is, and its state, is in [`crate::record`].
 
 pub(crate) mod access;
+pub(crate) mod activity;
 pub(crate) mod attach;
 pub(crate) mod commit;
 pub(crate) mod exec;

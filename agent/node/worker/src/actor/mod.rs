@@ -1,16 +1,17 @@
 //! The tasks of this node: their desired state, their current state, and running actions.
 
 mod hold_back;
+mod ports;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::v1::AssignmentsMessage;
-use model::{Listening, Task, TaskState, TaskStatus};
+use model::{Health, Task, TaskState, TaskStatus};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use crate::actions::{persist, prepare, set_paused};
 use crate::assignments::Assignments;
@@ -141,7 +142,9 @@ impl Actor {
             }
             Event::Paused(task, paused) => self.note_paused(&task, paused),
             Event::Stopping(task, progress) => self.stopping(&task, progress),
-            Event::Listening(task, listening) => self.note_ports(&task, listening),
+            Event::Listening(task, listening, activity) => {
+                self.note_ports(&task, listening, activity)
+            }
             Event::Done(task, action, result) => self.done(&task, action, result),
             Event::HooksEnded(task, result) => {
                 if let Some(entry) = self.entries.get_mut(&task) {
@@ -184,6 +187,7 @@ impl Actor {
                     draining: false,
                     paused: false,
                     awaited_port: None,
+                    is_check_excused: false,
                     awaits_hooks: false,
                 };
                 let entry = Entry::new(wanted, TaskStatus::default(), Some(container));
@@ -208,6 +212,7 @@ impl Actor {
             draining: task.draining_since.is_some(),
             paused: task.paused,
             awaited_port: None,
+            is_check_excused: false,
             awaits_hooks: false,
         };
         let found = self.found.remove(&task.id);
@@ -388,6 +393,11 @@ impl Actor {
             entry.wanted.awaited_port = assigned
                 .and_then(|assigned| assigned.expected_ports.as_ref())
                 .and_then(|expected| entry.ports.awaited(expected, &entry.status));
+            let fails_before_listening = entry.wanted.awaited_port.is_some()
+                && entry.observed.health() == Some(Health::Unhealthy);
+            let work = &mut entry.ports.work;
+            entry.wanted.is_check_excused =
+                work.excuses_check(fails_before_listening, Instant::now());
             let spec = assigned.and_then(|assigned| self.assignments.spec(assigned));
             entry.wanted.awaits_hooks =
                 !entry.has_run_hooks && spec.is_some_and(|spec| !spec.post_start.is_empty());
@@ -413,34 +423,6 @@ impl Actor {
         self.reinstate(task);
         self.watch(task);
         self.read_ports(task);
-    }
-
-    /// Ensures that the ports of a task are read again, for as long as it should run.
-    fn read_ports(&mut self, task: &str) {
-        if let Some(entry) = self.entries.get_mut(task).filter(|entry| entry.runs_on())
-            && let Some(container) = entry.container.clone()
-            && let Some(pause) = entry.ports.begin_reading(entry.status.state())
-        {
-            let executor = self.executor.clone();
-            let id = task.to_owned();
-            self.jobs.spawn(async move {
-                sleep(pause).await;
-                Event::Listening(id, executor.listening(container).await)
-            });
-        }
-    }
-
-    fn note_ports(&mut self, task: &str, listening: Option<Listening>) {
-        let Some(entry) = self.entries.get_mut(task) else {
-            return;
-        };
-        entry.ports.end_reading(listening.as_ref());
-        if entry.runs_on() && listening.is_some() && listening != entry.status.listening {
-            entry.status.listening = listening;
-            entry.status.at = jiff::Timestamp::now().into();
-            self.state.report(task, &entry.status);
-        }
-        self.drive(task);
     }
 
     fn begin(&mut self, task: &str, action: Action) {

@@ -435,6 +435,13 @@ impl Executor for EngineExecutor {
         Some(model::Listening::new(&ports.tcp, &ports.udp))
     }
 
+    async fn activity(&self, container: String) -> Option<engine::Activity> {
+        let id = container.clone();
+        let read = move |inner: &Inner| Ok(inner.engine.containers().activity(&id)?);
+        let activity = self.for_container(&container, "reading processes", read);
+        activity.await.ok()?
+    }
+
     async fn probe_sites(&self, services: Vec<String>) {
         self.0.proxy.probe(services).await;
     }

@@ -20,6 +20,8 @@ pub struct Desired {
     pub paused: bool,
     /// A port that it has to open before it counts as running.
     pub awaited_port: Option<u32>,
+    /// Whether its health check has failed while it was busy with its start, and gets more time.
+    pub is_check_excused: bool,
     /// Whether it has `post_start` hooks that have not run yet. It only counts as started then.
     pub awaits_hooks: bool,
 }
@@ -133,7 +135,10 @@ fn next(wanted: Desired, status: &TaskStatus, observed: &Observed) -> TaskStatus
         if let Some(health) = observed.health()
             && status.health() != Health::Unhealthy
         {
-            next.set_health(health);
+            let is_excused = health == Health::Unhealthy
+                && wanted.is_check_excused
+                && status.state() == TaskState::Starting;
+            next.set_health(if is_excused { Health::Starting } else { health });
         }
         if ends(wanted) {
             towards_the_end(&mut next, observed)

@@ -11,6 +11,7 @@ const RUN: Desired = Desired {
     draining: false,
     paused: false,
     awaited_port: None,
+    is_check_excused: false,
     awaits_hooks: false,
 };
 const HOLD: Desired = Desired {
@@ -19,6 +20,7 @@ const HOLD: Desired = Desired {
     draining: false,
     paused: false,
     awaited_port: None,
+    is_check_excused: false,
     awaits_hooks: false,
 };
 const END: Desired = Desired {
@@ -27,6 +29,7 @@ const END: Desired = Desired {
     draining: false,
     paused: false,
     awaited_port: None,
+    is_check_excused: false,
     awaits_hooks: false,
 };
 const GONE: Desired = Desired {
@@ -35,6 +38,7 @@ const GONE: Desired = Desired {
     draining: false,
     paused: false,
     awaited_port: None,
+    is_check_excused: false,
     awaits_hooks: false,
 };
 
@@ -372,6 +376,7 @@ proptest! {
         for (desired, assigned, observed) in events {
             let wanted = Desired {
                 awaited_port: None,
+                is_check_excused: false,
 awaits_hooks: false,
                 paused: false,
                 desired,

@@ -101,6 +101,31 @@ fn a_release_that_never_listens_is_rolled_back_but_a_replica_is_left_running() {
 }
 
 #[test]
+fn a_release_that_is_busy_before_it_listens_gets_time_unless_it_has_set_a_limit() {
+    for (timeout_ms, state_while_busy) in [
+        (0, RolloutState::Updating),
+        (90_000, RolloutState::RolledBack),
+    ] {
+        let (mut world, id) = running(web("v1", 1), &[80]);
+        let mut migrating = web(SICK, 1);
+        migrating.gate.timeout_ms = timeout_ms;
+        world.up(migrating);
+        world.run();
+        let task_id = report_closed_port(&mut world, &id);
+
+        for _ in 0..30 {
+            world.pass(20 * SECOND);
+            let mut task = model::Task::clone(world.state.tasks().get(&task_id).unwrap());
+            task.status.busy_for_ms += 20_000;
+            world.commit(vec![Change::update(task)]);
+        }
+        assert_eq!(state(&world, &id), state_while_busy);
+        world.pass(2 * MINUTE);
+        assert_eq!(state(&world, &id), RolloutState::RolledBack);
+    }
+}
+
+#[test]
 fn the_old_task_of_a_site_stays_until_the_new_one_has_answered_under_any_leader() {
     let site = |image| {
         let mut spec = web(image, 1);
