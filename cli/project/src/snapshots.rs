@@ -9,7 +9,7 @@ use compose::{Project, Service};
 use engine::copies::{Capture, Place};
 use engine::{Container, Engine, MountKind, Volume};
 use model::{ReleaseSnapshot, ServiceSpec};
-use orchestrator::release::{self, Effect, Refusal, RollbackSnapshot};
+use orchestrator::release::{self, Effect, FOLDER_ADVICE, Refusal, RollbackSnapshot};
 use spec::Timestamp;
 use spec::mount::is_system_path;
 use spec::volume::{BEFORE_RELEASE, snapshot_name};
@@ -79,19 +79,19 @@ impl Snapshots {
                 starts: starts && options.replicas(service) > 0,
             };
             let writers =
-                release::writers_to_snapshot(&service.spec, effect, &application, has_volumes);
+                release::directly_affected(&service.spec, effect, &application, has_volumes);
             let due = writers.iter().flat_map(|writer| &volumes[&*writer.name]);
             snapshots.add(service, due.cloned().collect());
 
-            for writer in
-                release::writers_to_snapshot(&service.spec, effect, &application, has_data)
+            for writer in release::directly_affected(&service.spec, effect, &application, has_data)
             {
                 unprotected.extend(folders.get(&*writer.name).into_iter().flatten());
             }
         }
 
         for folder in unprotected {
-            runner.warn(&release::no_snapshot_warning(&folder.to_string_lossy()));
+            let folder = folder.to_string_lossy();
+            runner.warn(&release::no_snapshot_warning(&folder, FOLDER_ADVICE));
         }
         Ok(snapshots)
     }
@@ -130,10 +130,10 @@ impl Snapshots {
     /// helps, and are removed unless this `is_dry`.
     pub(crate) fn make_room(&self, runner: &Runner<'_>, is_dry: bool) -> Result<()> {
         let copies = runner.engine.copies();
-        let sizes: Vec<_> = self
-            .volumes()
-            .map(|due| (engine::size_of_tree(&due.0.path), due))
-            .collect();
+        let mut sizes = Vec::new();
+        for due in self.volumes() {
+            sizes.push((copies.size_of_next_snapshot(due.0)?, due));
+        }
         let Some((_, (largest, service))) = sizes.iter().max_by_key(|(bytes, _)| bytes) else {
             return Ok(());
         };

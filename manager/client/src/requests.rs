@@ -68,6 +68,7 @@ requests! {
     list_services(v1::ListServicesRequest) -> v1::ListServicesReply;
     remove_service(v1::RemoveServiceRequest) -> v1::RemoveServiceReply;
     deploy_stack(v1::DeployStackRequest) -> v1::DeployStackReply;
+    prepare_release(v1::PrepareReleaseRequest) -> v1::PrepareReleaseReply;
     rollback_stack(v1::RollbackStackRequest) -> v1::DeployStackReply;
     operate_services(v1::OperateServicesRequest) -> v1::StackView;
     check_rights(v1::CheckRightsRequest) -> v1::CheckRightsReply;

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use crate::{PortProtocol, PortSpec};
 
+/// How often a node repeats that a task is busy before it listens.
+pub const BUSY_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// The longest time for which a task gets more time to listen because it is busy.
 pub const MAX_BUSY_START: Duration = Duration::from_hours(2);
 

@@ -100,6 +100,9 @@ pub struct Member {
     /// then waits for that task, so that it can say what became of the transfer.
     #[prost(bool, tag = "9")]
     pub had_transfers: bool,
+    /// Whether each old task stops first, because no node has room for a new one beside it.
+    #[prost(bool, tag = "10")]
+    pub lacks_room: bool,
 }
 
 /// How a release changes a service.

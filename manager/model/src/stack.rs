@@ -91,6 +91,9 @@ pub struct Deployment {
     /// The full name of the service that has made it fail; empty if none has.
     #[prost(string, tag = "34")]
     pub failed_service: String,
+    /// The IDs of the services that it has added. Their logs stay readable if it is undone.
+    #[prost(string, repeated, tag = "35")]
+    pub added_service_ids: Vec<String>,
 }
 
 /// The result of a deployment.

@@ -84,6 +84,16 @@ pub struct Task {
     /// managers stops their tasks after this one.
     #[prost(string, repeated, tag = "24")]
     pub dependencies: Vec<String>,
+    /// The front page that it has yet to match, if it has come from another node by a move.
+    #[prost(message, optional, tag = "25")]
+    pub expected_page: Option<crate::http::Page>,
+    /// How it has failed to do what the task before the move did, for people.
+    #[prost(string, optional, tag = "26")]
+    pub move_failure: Option<String>,
+    /// How long its service lets it be [busy](TaskStatus::busy_for_ms), in milliseconds; 0 if that
+    /// has set no limit. It stays when a failed release restores the service's old settings.
+    #[prost(uint64, tag = "27")]
+    pub max_busy_ms: u64,
     /// The IDs of the tasks whose namespaces or volumes it shares, by the names of their services.
     /// They are set once, when these tasks and this one have the same node.
     #[prost(btree_map = "string, string", tag = "42")]

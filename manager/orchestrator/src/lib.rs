@@ -27,6 +27,7 @@
 //!   a task stops, every node must know that it no longer receives requests (`drain`, [`acks`]).
 //! - [`planner`]: what is planned when, and how plans become transactions.
 //! - [`status`]: the progress of a service, for people. [`stability`]: whether its tasks work.
+//!   `moves`: whether they work on another node. [`handover`]: whether their old node may leave.
 //! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints.
 //!   [`data`]: which nodes have the volumes and directories that a task needs. [`volumes`]: their
 //!   moves, replicas and backups. `pod`: services that share a namespace or volumes.
@@ -125,8 +126,10 @@ pub mod endpoints;
 pub mod exposure;
 pub mod following;
 pub mod gate;
+pub mod handover;
 pub mod images;
 pub mod keys;
+mod moves;
 pub mod plan;
 pub mod planner;
 mod pod;

@@ -9,7 +9,7 @@ use model::http::{Page, Site};
 use model::release::{Member, MemberRole, Phase};
 use model::{
     Deployment, FailureAction, PortSpec, PublishMode, Release, Revision, RolloutState, Service,
-    ServiceSpec, Task, TaskState, UpdateConfig,
+    ServiceSpec, Task, TaskState, UpdateConfig, UpdateOrder,
 };
 use store::View;
 
@@ -74,6 +74,9 @@ impl<'a> Part<'a> {
         if let Some(monitor_ms) = self.release.and_then(|release| release.monitor_ms) {
             // In an update config, 0 stands for the default.
             config.monitor_ms = monitor_ms.max(1);
+        }
+        if self.member.is_some_and(|member| member.lacks_room) && own.order() == UpdateOrder::Auto {
+            config.set_order(UpdateOrder::StopFirst);
         }
         if self.is_judged_by_release() {
             config.parallelism = 0;

@@ -9,6 +9,7 @@ use spec::Timestamp;
 use store::{Change, View};
 
 pub use crate::acks::TaskResponses;
+use crate::moves::{self, Moves};
 use crate::rollout::trial::{Reading, Role, Trial, Verdict};
 use crate::service::listening::takes_connections;
 use crate::service::monitor_of;
@@ -23,9 +24,13 @@ const MAX_DRAIN_WAIT: Duration = Duration::from_secs(30);
 /// The time after which a failed request is in the readings.
 const READING_DELAY: Duration = Duration::from_secs(2);
 
-/// The trials of the updates in progress, by service ID. A leader has one for its term.
+/// The trials in progress. A leader has one for its term.
 #[derive(Debug, Default)]
-pub struct Trials(BTreeMap<String, Update>);
+pub struct Trials {
+    /// Those of updates, by service ID.
+    updates: BTreeMap<String, Update>,
+    moves: Moves,
+}
 
 #[derive(Debug)]
 struct Update {
@@ -50,11 +55,12 @@ pub fn judged(view: &View) -> impl Iterator<Item = (&Service, &Rollout)> {
 
 /// Returns the names of the sites that the nodes have to probe now. Canaries may wait for days, and
 /// are left to the requests of visitors once they have passed.
-pub fn sites_to_probe(view: &View) -> BTreeSet<String> {
+pub fn sites_to_probe(view: &View, now: Timestamp) -> BTreeSet<String> {
     judged(view)
         .filter(|(_, rollout)| !rests(rollout))
         .flat_map(|(service, _)| judging_sites(view, service).into_keys())
         .chain(probed_sites(view))
+        .chain(moves::probed_sites(view, now))
         .collect()
 }
 
@@ -65,8 +71,8 @@ fn rests(rollout: &Rollout) -> bool {
 impl Trials {
     /// Looks at all updates, and returns the changes of those whose trial has made progress.
     pub fn look(&mut self, view: &View, answers: &TaskResponses, now: Timestamp) -> Vec<Change> {
-        let mut earlier = std::mem::take(&mut self.0);
-        let mut changes = Vec::new();
+        let mut earlier = std::mem::take(&mut self.updates);
+        let mut changes = self.moves.look(view, answers, now);
 
         for (service, rollout) in judged(view) {
             let sites = judging_sites(view, service);
@@ -85,7 +91,7 @@ impl Trials {
                     ..service.clone()
                 }));
             }
-            self.0.insert(service.id.clone(), update);
+            self.updates.insert(service.id.clone(), update);
         }
         changes
     }

@@ -165,6 +165,66 @@ fn a_drain_keeps_a_task_whose_successor_runs_only_for_a_moment() {
 }
 
 #[test]
+fn a_task_that_moves_has_to_listen_and_answer_like_its_predecessor() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    let on = |words: &str| cluster.on("node1", words);
+    let page = || cluster.sh("node1", "curl -fsS -m 30 127.0.0.1:8080");
+    let flags = "--env NODE={{.Node.Hostname}} --gate-timeout 8s \
+                 --publish target=80,published=8080,mode=http";
+    let site = "mkdir /www; echo $NODE >/www/index.html";
+
+    for (volume, fault, why) in [
+        ("", "rm /www/*", "status 404 instead of 200"),
+        ("", "exec sleep 1d", "not listening on port 80"),
+        (
+            "--mount source=data,target=/data",
+            "rm /www/*",
+            "status 404",
+        ),
+    ] {
+        let script = format!("{site}; test $NODE = node2 || {fault}; exec httpd -f -h /www");
+        on("node update --availability pause node1").ok();
+        let runs = ["--init", BUSYBOX, "sh", "-c", &script];
+        create(&cluster, "web", &format!("{flags} {volume}"), &runs).ok();
+        on("node update --availability active node1").ok();
+        page().prints("node2");
+
+        let drained = on("node drain node2").code(1);
+        assert!(drained.stderr.contains(why), "{drained}");
+        page().prints("node2");
+        on("node rm --force node2").refused(1, &[why]);
+
+        on("node update --availability active node2").ok();
+        wait_for_spread(&cluster, "web", "node2=1");
+        on("service rm web").ok();
+    }
+}
+
+#[test]
+fn a_node_is_only_removed_when_its_tasks_work_elsewhere() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    let on = |words: &str| cluster.on("node1", words);
+    let script = "test $NODE = node2 || exit 3; exec httpd -f";
+    let runs = ["--init", BUSYBOX, "sh", "-c", script];
+    on("node update --availability pause node1").ok();
+    create(&cluster, "web", "--env NODE={{.Node.Hostname}}", &runs).ok();
+    on("node update --availability active node1").ok();
+
+    let expected = ["node2 stays in the cluster", "web.1 doesn't work on node1"];
+    on("node rm --force node2").refused(1, &expected);
+    cluster.on("node2", "cluster leave").refused(1, &expected);
+    assert_eq!(containers(&cluster, "node2"), ["web.1"]);
+
+    on("service update --env-add NODE=node2 web").ok();
+    on("node rm --force node2").ok();
+    assert_eq!(spread(&cluster, "web"), "node1=1");
+}
+
+#[test]
 fn a_task_ends_before_its_replacement_starts_when_a_node_is_removed() {
     let Some(cluster) = cluster(1, 2) else {
         return;

@@ -1,20 +1,17 @@
 //! Tells a task that is still working on its start, as on a migration, from one that is stuck.
 //!
-//! A migration either computes or waits for a database, and its program opens no port before it is
-//! done. Such a task gets more time, since a migration that is killed may be left half applied.
+//! A migration either computes or waits for a database, and its program opens its main port when it
+//! is done. Such a task gets more time, since a migration that is killed may be left half applied.
 
 use std::time::Duration;
 
 use engine::Activity;
-use model::readiness::MAX_BUSY_START;
+use model::readiness::{BUSY_REPORT_INTERVAL, MAX_BUSY_START};
 use tokio::time::Instant;
 
 const READING_INTERVAL: Duration = Duration::from_secs(1);
 /// A task that uses less of a processor than this share is idle.
 const MIN_PROCESSOR_SHARE: f64 = 0.05;
-/// The pause between two reports of a busy task. It is well below the time that a task has to
-/// listen.
-const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 /// A task that has been busy within this time still is.
 const RECENT: Duration = Duration::from_secs(10);
 /// The time in which a health check has to pass after the work, if it has failed during it.
@@ -34,30 +31,40 @@ impl WorkWatch {
     /// Whether its activity has to be read now. A task that starts quickly is never read.
     pub(crate) fn is_due(&mut self, now: Instant) -> bool {
         let began_at = *self.began_at.get_or_insert(now);
-        let read_at = self.last_reading.map_or(began_at, |(at, _)| at);
+        let read_at = self.last_reading.as_ref().map_or(began_at, |(at, _)| *at);
         now >= read_at + READING_INTERVAL && now < began_at + MAX_BUSY_START
     }
 
     /// Notes a reading. Returns the time since the start if the managers have to hear that the task
-    /// is busy.
-    pub(crate) fn note(&mut self, activity: Activity, now: Instant) -> Option<Duration> {
-        let (earlier_at, earlier) = self.last_reading.replace((now, activity))?;
+    /// is busy. It may listen on the `early_ports`, such as one for metrics.
+    pub(crate) fn note(
+        &mut self,
+        activity: &Activity,
+        early_ports: &[u32],
+        now: Instant,
+    ) -> Option<Duration> {
+        let (earlier_at, earlier) = self.last_reading.replace((now, activity.clone()))?;
         let used = activity
             .processor_time
             .saturating_sub(earlier.processor_time);
         let computes = used > (now - earlier_at).mul_f64(MIN_PROCESSOR_SHARE);
         let waits_for_peer = earlier.has_connection && activity.has_connection;
-        if activity.listens || !(computes || waits_for_peer) {
+        // A program that listens on the wrong port or address is done with its start.
+        let mut ports = activity.tcp_ports.iter();
+        let listens = ports.any(|port| !early_ports.contains(&u32::from(*port)));
+        if listens || !(computes || waits_for_peer) {
             return None;
         }
 
         self.busy_at = Some(now);
-        let began_at = self.began_at?;
-        if now < self.reported_at.unwrap_or(began_at) + REPORT_INTERVAL {
+        if self
+            .reported_at
+            .is_some_and(|at| now < at + BUSY_REPORT_INTERVAL)
+        {
             return None;
         }
         self.reported_at = Some(now);
-        Some(now - began_at)
+        Some(now - self.began_at?)
     }
 
     /// Whether a failed health check must not end the task yet. `has_failed` says that it has
@@ -84,7 +91,7 @@ mod tests {
         for second in 0..=60 {
             let now = began_at + READING_INTERVAL * second;
             if watch.is_due(now) {
-                reports.extend(watch.note(activity_at(second), now));
+                reports.extend(watch.note(&activity_at(second), &[9100], now));
             }
         }
 
@@ -100,20 +107,17 @@ mod tests {
             processor_time: Duration::from_millis(percent * 10) * second,
             ..Activity::default()
         };
-        let connected = |has_connection, listens| Activity {
+        let connected = |has_connection, port: Option<u16>| Activity {
             has_connection,
-            listens,
+            tcp_ports: Vec::from_iter(port),
             ..Activity::default()
         };
 
-        assert_eq!(watch(|second| computing(50, second)), (3, true));
+        assert_eq!(watch(|second| computing(50, second)), (6, true));
         assert_eq!(watch(|second| computing(1, second)), (0, false));
-        assert_eq!(watch(|second| computing(50, second.min(5))), (0, false));
-        assert_eq!(watch(|_| connected(true, false)), (3, true));
-        assert_eq!(watch(|_| connected(true, true)), (0, false));
-        assert_eq!(
-            watch(|second| connected(second % 2 == 0, false)),
-            (0, false)
-        );
+        assert_eq!(watch(|second| computing(50, second.min(5))), (1, false));
+        assert_eq!(watch(|_| connected(true, Some(9100))), (6, true));
+        assert_eq!(watch(|_| connected(true, Some(3000))), (0, false));
+        assert_eq!(watch(|second| connected(second % 2 == 0, None)), (0, false));
     }
 }

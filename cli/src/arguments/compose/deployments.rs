@@ -54,6 +54,9 @@ pub(crate) struct DataArgs {
     /// Also return the volumes to their snapshots from before the release
     #[arg(long)]
     pub(crate) with_data: bool,
+    /// Return the volumes that have a snapshot, even if other data of the stack has none
+    #[arg(long, requires = "with_data")]
+    pub(crate) partial: bool,
     /// Don't ask before later writes are given up
     #[arg(short, long)]
     pub(crate) yes: bool,

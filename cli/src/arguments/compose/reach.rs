@@ -212,6 +212,7 @@ impl ComposeCommand {
                 data:
                     DataArgs {
                         with_data: _,
+                        partial: _,
                         yes: _,
                     },
                 wait_timeout: _,

@@ -8,11 +8,11 @@ use crate::invocation::Invocation;
 
 /// Stop the tasks of this host and leave the cluster
 ///
-/// The volumes of services move to other nodes first, as in a drain.
+/// Its tasks and the volumes of services move to other nodes first, as in a drain.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl cluster leave --force")]
 pub(crate) struct Args {
-    /// Leave even if this node is a manager, the cluster can't be told, or a volume can't be moved
+    /// Leave even if this node is a manager, the cluster can't be told, or something can't move
     #[arg(short, long)]
     force: bool,
     /// Keep the volumes of services on this host; their tasks wait until it joins again

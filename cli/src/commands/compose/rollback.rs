@@ -6,7 +6,7 @@ use super::source::ProjectSource;
 use super::up::{detached, time_limit};
 use crate::arguments::compose::deployments::RollbackArgs;
 use crate::commands::stack::rollback::confirm_losses;
-use crate::failure::Outcome;
+use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 
 pub(super) fn roll_back(
@@ -14,6 +14,12 @@ pub(super) fn roll_back(
     source: &ProjectSource,
     invocation: &Invocation,
 ) -> Outcome {
+    if args.data.partial {
+        return Err(Failure::new(
+            "--partial is only for stacks; a project always returns the volumes that have a snapshot, so leave it out",
+        ));
+    }
+
     let opened = source.open(invocation)?;
     let Rollback {
         project,

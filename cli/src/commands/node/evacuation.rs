@@ -310,9 +310,9 @@ fn slot_state(node_id: &str, tasks: &[(&TaskView, &Task)]) -> SlotState {
         .iter()
         .filter_map(|(view, task)| failure(view, task))
         .collect();
-    let is_running = successors
-        .iter()
-        .any(|(_, task)| task.status.state() == TaskState::Running);
+    let is_running = successors.iter().any(|(view, task)| {
+        task.status.state() == TaskState::Running && failure(view, task).is_none()
+    });
     // One failure is normal, as while a dependency moves too. A crash loop is not waited for.
     if is_running && !has_moved && failures.len() <= 1 {
         return SlotState::Monitored;
@@ -347,7 +347,7 @@ fn slot_state(node_id: &str, tasks: &[(&TaskView, &Task)]) -> SlotState {
     }
 }
 
-/// Why a successor has ended, if it should not have.
+/// Why a successor has ended although it should not have, or doesn't work although it runs.
 fn failure(view: &TaskView, task: &Task) -> Option<String> {
     let node = &view.node_name;
     match task.status.state() {
@@ -355,6 +355,9 @@ fn failure(view: &TaskView, task: &Task) -> Option<String> {
             Some(format!("it failed on {node}: {}", task.status.error))
         }
         TaskState::Complete if !view.has_lasted => Some(format!("it exited with 0 on {node}")),
+        _ if task.move_failure.is_some() && view.waiting.is_some() => {
+            Some(format!("on {node}, {}", reason(view)))
+        }
         _ => None,
     }
 }

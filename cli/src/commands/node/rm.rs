@@ -10,7 +10,8 @@ use console::raw::stdin_is_terminal;
 use console::{print_error, warn};
 use tonic::{Code, Status};
 
-use crate::failure::{Outcome, for_each, print};
+use crate::cluster_volumes;
+use crate::failure::{Failure, Outcome, for_each, print};
 use crate::invocation::Invocation;
 use crate::terminal::confirmed;
 
@@ -19,8 +20,8 @@ const MESSAGE_DELAY: Duration = Duration::from_secs(2);
 
 /// Remove nodes from the cluster
 ///
-/// A node that is up first moves the volumes of services to other nodes, and ends its tasks before
-/// others take their place. Its certificates are revoked.
+/// A node that is up is drained first, and stays if a task fails on its new node. Tasks that no
+/// other node can run are stopped. Its certificates are revoked.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -28,11 +29,10 @@ Examples:
   minictl node rm --force node2
   minictl node rm --allow-duplicate-tasks node2")]
 pub(crate) struct Args {
-    /// Remove nodes that are up, after stopping their tasks
+    /// Remove nodes that are up, after moving their tasks
     #[arg(short, long)]
     force: bool,
-    /// Remove nodes that do not answer, although their tasks may still run next to their
-    /// replacements
+    /// Don't wait for the tasks, although they may then still run next to their replacements
     #[arg(long)]
     allow_duplicate_tasks: bool,
     /// Keep the volumes of services on the host; their tasks wait until it joins again
@@ -48,6 +48,7 @@ pub(crate) fn remove(args: &Args, invocation: &Invocation) -> Outcome {
     for_each(&args.nodes, |name| {
         // By its id: another one of that name may join meanwhile.
         let (node, _) = super::requests::get(&client, name)?;
+        let with_snapshots = volumes_with_snapshots(&client, &node.description.hostname)?;
         let mut request = RemoveNodeRequest {
             node: node.id,
             force: args.force,
@@ -72,8 +73,26 @@ pub(crate) fn remove(args: &Args, invocation: &Invocation) -> Outcome {
             removed => removed,
         };
         warn_of_data(name, &removed.map_err(|status| client.error(&status))?);
+        if !with_snapshots.is_empty() {
+            warn(&format!(
+                "the snapshots of {} stay on {name}, so no rollback can use them until it joins again",
+                with_snapshots.join(", ")
+            ));
+        }
         print(&format!("{name}\n"))
     })
+}
+
+/// Returns the names of the volumes of which a node has snapshots. These never move.
+fn volumes_with_snapshots(client: &Client, node: &str) -> Result<Vec<String>, Failure> {
+    let mut volumes = cluster_volumes::list(client)?;
+    volumes.retain(|volume| {
+        volume
+            .snapshots
+            .iter()
+            .any(|snapshot| snapshot.node == node)
+    });
+    Ok(volumes.into_iter().map(|volume| volume.name).collect())
 }
 
 /// Waits for a node to leave, and says what it waits for if that takes a while.
@@ -83,7 +102,7 @@ pub(crate) async fn while_node_empties<T>(node: &str, leaving: impl Future<Outpu
         return left;
     }
     print_error(&format!(
-        "waiting for the tasks on {node} to stop, and for their volumes to move"
+        "waiting for the tasks and volumes on {node} to move"
     ));
     leaving.await
 }

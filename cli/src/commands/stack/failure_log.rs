@@ -1,6 +1,7 @@
 //! Shows what the new tasks of a failed deployment have written.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use api::v1::{ListTasksRequest, LogLine, LogsRequest};
 use client::Client;
@@ -13,6 +14,8 @@ const SEARCHED: u64 = 500;
 /// The most lines with errors that are shown, besides the last ones.
 const ERRORS: usize = 4;
 const LAST: usize = 6;
+/// The log of a service that was just removed can only be read once its node has archived it.
+const ARCHIVE_WAIT: Duration = Duration::from_secs(2);
 const ERROR_WORDS: [&str; 6] = ["error", "exception", "fatal", "panic", "refused", "denied"];
 
 /// Prints the important lines of the last new task of the service that has failed.
@@ -21,7 +24,12 @@ pub(super) fn show(client: &Client, deployment: &Deployment) -> Result<(), clien
     if service.is_empty() {
         return Ok(());
     }
-    let lines = match client.run(read(client, deployment)) {
+    let mut result = client.run(read(client, deployment));
+    if result.as_ref().is_ok_and(Vec::is_empty) && !deployment.added_service_ids.is_empty() {
+        std::thread::sleep(ARCHIVE_WAIT);
+        result = client.run(read(client, deployment));
+    }
+    let lines = match result {
         Ok(lines) => lines,
         // A deploy key may have no right to read logs.
         Err(status) if status.code() == Code::PermissionDenied => return Ok(()),

@@ -68,7 +68,7 @@ pub(crate) fn text(plan: &DeployStackReply) -> String {
             .collect();
         group(&mut text, &format!("wave {}", place + 1), &of);
     }
-    group(&mut text, "last", &going);
+    group(&mut text, "no longer needed", &going);
     for line in &plan.release {
         text.push_str(&format!("{line}\n"));
     }
@@ -153,7 +153,7 @@ mod tests {
         assert_eq!(
             text(&plan),
             "first:\n  + create network blog_back\nwave 1:\n  + create service blog_db\n  ~ adjust service blog_log\n      \
-             replicas: 1 -> 2\nwave 2:\n  ~ update service blog_web\n      image: blog:v1 -> blog:v2\nlast:\n  - remove service \
+             replicas: 1 -> 2\nwave 2:\n  ~ update service blog_web\n      image: blog:v1 -> blog:v2\nno longer needed:\n  - remove service \
              blog_old\n2 to create, 1 to update, 1 to adjust without replacing tasks, 1 to remove\n"
         );
         assert_eq!(exit_code(&changes), 2);

@@ -51,6 +51,7 @@ pub(crate) fn roll_back(args: &Args, invocation: &Invocation) -> Outcome {
         to: args.to,
         plan: args.dry_run,
         with_data: args.data.with_data,
+        partial: args.data.partial,
     };
     roll_back_and_wait(
         &invocation.client()?,

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest};
+use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest, PrepareReleaseRequest};
 use client::Client;
 use compose::Request;
 use console::warn;
@@ -23,6 +24,8 @@ use crate::registry::{
 
 /// The pause before a deployment is sent again that has to wait for the one before.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
+/// A shorter build has probably come from the cache, and then leads to no release.
+const CACHED_BUILD: Duration = Duration::from_secs(1);
 
 /// Flags that say what is deployed.
 #[derive(Debug, clap::Args)]
@@ -240,7 +243,12 @@ impl DeployOptions {
         if selection.builds == Builds::Never {
             keep_built(&mut spec, &mut sources, &running)?;
         }
-        self.provide_images(&mut spec, &sources, &running, is_plan, invocation)?;
+        let mut services = sources.services.iter();
+        let has_builds = services.any(|service| service.host.build.is_some());
+        let released = (has_builds && !is_plan && !running.is_empty()).then(|| spec.name.clone());
+        while_preparing_release(client, released, || {
+            self.provide_images(&mut spec, &sources, &running, is_plan, invocation)
+        })?;
         spec.commit = invocation
             .caller
             .commit(&sources.directory)
@@ -317,6 +325,32 @@ impl DeployOptions {
         model::pinning::lend_images(&mut spec.services);
         Ok(())
     }
+}
+
+/// Runs a `build`. If that takes long, the nodes begin the snapshot for the release of the `stack`
+/// meanwhile.
+fn while_preparing_release<T>(
+    client: &Client,
+    stack: Option<String>,
+    build: impl FnOnce() -> T,
+) -> T {
+    let Some(stack) = stack else {
+        return build();
+    };
+    let (building, built) = mpsc::channel::<()>();
+
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            if built.recv_timeout(CACHED_BUILD) == Err(RecvTimeoutError::Timeout) {
+                // After a failure, the release copies the volumes itself.
+                let _ = client.prepare_release(PrepareReleaseRequest { stack });
+            }
+        });
+
+        let result = build();
+        drop(building);
+        result
+    })
 }
 
 /// Keeps the images that run, except where `pull_policy` or a `compose pull` asks for the newest,

@@ -10,6 +10,7 @@ use model::http::Site;
 use model::{Deployment, StackSpec, StartMode};
 use orchestrator::release::{self, GoodDeployment};
 use remote::Hangup;
+use spec::volume::BEFORE_RESTORE;
 use waiting::{OwnDeployment, Target, WaitOptions, WaitOutcome, report_stack, wait_for};
 
 use super::plan::{exit_code, text};
@@ -212,7 +213,9 @@ fn explain_failure(client: &Client, stack: &str, failed: u64) -> Result<(), Fail
         stack: stack.to_owned(),
     };
     let history = client.get_stack(request)?.deployments;
-    let Some(own) = history.iter().find(|known| known.number == failed) else {
+    // A stack can also fail long after a deployment that has worked.
+    let own = history.iter().find(|known| known.number == failed);
+    let Some(own) = own.filter(|own| !own.has_worked()) else {
         return Ok(());
     };
 
@@ -244,6 +247,20 @@ fn advise_on_data(own: &Deployment, history: &[Deployment]) {
         if let Some(advice) = release::advice(target.number, &target.snapshots, &command) {
             console::warn(&advice);
         }
+    }
+
+    // A rollback that has replaced the data can't be undone by itself.
+    let is_restored = |snapshot: &model::ReleaseSnapshot| snapshot.name.starts_with(BEFORE_RESTORE);
+    let before = history
+        .iter()
+        .find(|known| known.number < own.number && known.has_worked());
+    if let Some(before) = before.filter(|_| own.rollback_to.is_some())
+        && release::outstanding(&before.snapshots).any(is_restored)
+    {
+        console::warn(&format!(
+            "`minictl stack rollback {stack} --to {} --with-data` restores the version and the data from before this rollback",
+            before.number
+        ));
     }
 }
 

@@ -29,7 +29,8 @@ pub struct VolumeRequest {
     #[prost(string, tag = "5")]
     pub snapshot: String,
     /// The ID of the service whose release waits for this snapshot, or of the deployment for which
-    /// this restore makes a snapshot the volume. Only the managers set it.
+    /// this restore makes a snapshot the volume. A snapshot without a name has the ID of the stack
+    /// whose next release is being built. Only the managers set it.
     #[prost(string, optional, tag = "30")]
     pub release: Option<String>,
     /// A restore uses the last backup until this time; `None` if it doesn't.

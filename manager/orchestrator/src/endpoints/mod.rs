@@ -93,7 +93,9 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         ),
         site_keys: site_keys(view, &specs),
         standby,
-        expected_page: part.expected_page(),
+        expected_page: part
+            .expected_page()
+            .or_else(|| crate::moves::expected_page(view, service)),
     })
 }
 

@@ -1,7 +1,8 @@
 //! The rules that tie a release to its data. Stacks and the projects of one host both follow them.
 //!
-//! - Before a release can change the form of data, the volumes of [`writers_to_snapshot`] are
-//!   copied. A rollback takes no snapshot, so that a full disk can't hold it up.
+//! - Before a release that [`needs_snapshot`], the volumes of a stack are copied, and those of a
+//!   project that are [`directly_affected`]. A rollback takes no snapshot, so that a full disk
+//!   can't hold it up.
 //! - Each earlier deployment remembers the first snapshot of a volume that was taken after it
 //!   ([`note_snapshot`]). So neither a retry nor a later release changes what it returns to.
 //! - A rollback runs no job that [`is_awaited`], and returns data only if a person asks for that.
@@ -25,6 +26,10 @@ pub use front_page::FrontPage;
 const KEPT: usize = 2;
 /// The time after which a snapshot is too old to return to.
 const MAX_AGE: Duration = Duration::from_hours(7 * 24);
+
+/// The advice for a directory of the host that gets no snapshot.
+pub const FOLDER_ADVICE: &str =
+    "if they are data, give the mount `x-backup`, and deploy that before the new image";
 
 /// The advice for a release whose snapshot can't be taken.
 pub const TURN_OFF: &str =
@@ -61,17 +66,26 @@ pub(crate) fn current_run(service: &Service) -> SkippedRun {
     }
 }
 
-/// Returns the services whose volumes need a snapshot before the release of `service` starts.
+/// Whether the release of a service may change the form of its application's data. Most programs
+/// migrate when they start.
+pub fn needs_snapshot(service: &ServiceSpec, effect: Effect, application: &[&ServiceSpec]) -> bool {
+    effect.starts
+        && wants_snapshots(service)
+        && (effect.changes_image || is_awaited(service, application))
+}
+
+/// Returns the services whose volumes the release of `service` is most likely to change. It doesn't
+/// start without a snapshot of these.
 ///
 /// A job usually reaches its database over the network, so the services that it depends on count.
 /// If none of them has a volume, any service of the application may be that database.
-pub fn writers_to_snapshot<'a>(
+pub fn directly_affected<'a>(
     service: &'a ServiceSpec,
     effect: Effect,
     application: &[&'a ServiceSpec],
     has_volumes: impl Fn(&ServiceSpec) -> bool,
 ) -> Vec<&'a ServiceSpec> {
-    let mut writers = if !effect.starts || !wants_snapshots(service) {
+    let mut writers = if !needs_snapshot(service, effect, application) {
         Vec::new()
     } else if is_awaited(service, application) {
         let reached = with_dependencies(service, application);
@@ -80,17 +94,15 @@ pub fn writers_to_snapshot<'a>(
         } else {
             application.to_vec()
         }
-    } else if effect.changes_image {
-        vec![service]
     } else {
-        Vec::new()
+        vec![service]
     };
 
     writers.retain(|writer| wants_snapshots(writer) && has_volumes(writer));
     writers
 }
 
-fn wants_snapshots(service: &ServiceSpec) -> bool {
+pub(crate) fn wants_snapshots(service: &ServiceSpec) -> bool {
     let label = service.task.container.labels.get(RELEASE_SNAPSHOTS_LABEL);
     label.is_none_or(|value| value != "false")
 }
@@ -191,8 +203,10 @@ pub fn check_not_too_late(
         let has_same_image = target.iter().any(|old| {
             old.name == spec.name && old.task.container.image == spec.task.container.image
         });
-        let changes_data = !has_same_image && (writes(spec) || is_awaited(spec, later));
-        if changes_data && (is_unprotected || !wants_snapshots(spec)) && record.contains(snapshot) {
+        if !has_same_image
+            && (is_unprotected || !wants_snapshots(spec))
+            && record.contains(snapshot)
+        {
             return Err(Refusal::TooLate {
                 volume: snapshot.volume.clone(),
                 service: spec.name.clone(),
@@ -307,10 +321,10 @@ pub fn loss(snapshot: &ReleaseSnapshot, taken_at: Timestamp, now: Timestamp) -> 
     text
 }
 
-/// Returns the warning for a directory of the host that a release may change without a snapshot.
-pub fn no_snapshot_warning(directory: &str) -> String {
+/// Returns the warning for a volume or a directory that a release may change without a snapshot.
+pub fn no_snapshot_warning(data: &str, reason: &str) -> String {
     format!(
-        "{directory} gets no snapshot before this release, so no rollback can return its files; if they are data, give the mount `x-backup`"
+        "{data} gets no snapshot before this release, so no rollback can return its files; {reason}"
     )
 }
 
@@ -332,9 +346,20 @@ pub enum Refusal {
         "no snapshot was taken after deployment {0}; roll back without --with-data, and see `minictl volume restore` for other copies of the data"
     )]
     NoSnapshots(u64),
+    /// Only a part of the application's data has a snapshot.
+    #[error(
+        "the data can't go back as a whole, because there is no snapshot of {}; to return the rest anyway, use `{command} --with-data --partial`",
+        .data.join(", ")
+    )]
+    Partial {
+        /// The volumes and directories that would stay as they are, for people.
+        data: Vec<String>,
+        /// The rollback to the deployment.
+        command: String,
+    },
     /// A snapshot no longer exists.
     #[error(
-        "the snapshot {} of volume {} has expired, was removed, or is damaged; roll back without --with-data, and see `minictl volume restore` for other copies of the data",
+        "the snapshot {} of volume {} has expired, was removed, is damaged, or is on a node that has left; roll back without --with-data, and see `minictl volume restore` for other copies of the data",
         .0.name,
         .0.volume
     )]

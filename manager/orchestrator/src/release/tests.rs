@@ -52,7 +52,7 @@ fn a_snapshot_is_due_for_a_new_image_and_for_an_awaited_job() {
         };
         let spec = all.iter().find(|spec| spec.name == released).unwrap();
         let has_volumes = |spec: &ServiceSpec| matches!(&*spec.name, "db" | "files");
-        let writers = writers_to_snapshot(spec, effect, &all.each_ref(), has_volumes);
+        let writers = directly_affected(spec, effect, &all.each_ref(), has_volumes);
         let names: Vec<&str> = writers.iter().map(|spec| &*spec.name).collect();
         assert_eq!(names.join(" "), expected, "{released} {turned_off}");
     }

@@ -82,6 +82,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         for dependency in &self.service.spec.depends_on {
             task.dependencies.push(dependency.service.clone());
         }
+        task.max_busy_ms = self.service.spec.gate.timeout_ms;
         task.expected_ports = match self.created.last() {
             Some(last) if last.revision == task.revision => last.expected_ports.clone(),
             _ => listening::expected_ports(self.view, &self.service, task.revision),
@@ -144,6 +145,10 @@ impl<'a, 'i> Draft<'a, 'i> {
         desired: TaskState,
         reason: &str,
     ) {
+        if let Some(until) = super::migration::migrates_until(task, self.now) {
+            return self.recheck_at(until);
+        }
+
         let revision = self.view.revision(&task.service_id, task.revision);
         let is_balanced = !self.service.spec.is_job()
             && drain::is_balanced(&self.service, revision.map(AsRef::as_ref));

@@ -34,6 +34,7 @@ mod folder_copies;
 mod global;
 mod job;
 pub(crate) mod listening;
+mod migration;
 pub mod one_off;
 pub(crate) mod overtime;
 mod owners;
@@ -119,7 +120,8 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     } else {
         check_gate(&mut draft)
     };
-    if open && !starts_nothing(&draft.service) {
+    // A service that its release holds back lets the nodes copy meanwhile.
+    if (open || part.is_held()) && !starts_nothing(&draft.service) {
         releases::advance(
             &mut draft.service,
             SnapshotStage::Waiting,

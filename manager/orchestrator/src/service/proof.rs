@@ -16,6 +16,7 @@ use super::listening::takes_connections;
 use super::rollback::unfinished;
 use super::rules::Rules;
 use super::slots::{SlotTasks, Slots, has_ended, serves};
+use crate::moves;
 use crate::rollout::RolloutStep;
 use crate::rollout::trial::{self, BASELINE_TIMEOUT, LISTEN_ADVICE, SLOW_START_ADVICE};
 use crate::sides::Part;
@@ -90,7 +91,7 @@ pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots
         // Each report of a busy task begins the wait anew, unless its service has set a limit.
         let mut due_at = task.meta.updated_at + timeout;
         if draft.service.spec.gate.timeout_ms > 0 {
-            due_at = due_at - Duration::from_millis(task.status.busy_for_ms);
+            due_at -= Duration::from_millis(task.status.busy_for_ms);
         }
         if due_at > draft.now {
             draft.recheck_at(due_at);
@@ -106,8 +107,21 @@ pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots
                     "a new task is {fault} after {timeout:?}; {LISTEN_ADVICE}; {SLOW_START_ADVICE}"
                 );
             }
-            _ => draft.change(task).expected_ports = None,
+            _ => give_up_on_port(draft, task),
         }
+    }
+}
+
+/// Lets a task count as running although it doesn't listen, unless it has moved and its predecessor
+/// still serves.
+fn give_up_on_port<'a>(draft: &mut Draft<'a, '_>, task: &'a Task) {
+    let has_moved =
+        trial::is_enforced(&draft.service.spec) && moves::predecessor(draft.view, task).is_some();
+    if has_moved && task.move_failure.is_none() {
+        draft.change(task).move_failure = Some(format!("it is {}", task.status.message));
+    }
+    if !(has_moved && moves::has_fallback(draft.view, task)) {
+        draft.change(task).expected_ports = None;
     }
 }
 

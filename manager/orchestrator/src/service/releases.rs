@@ -1,8 +1,6 @@
 //! A service's part in the [rules for releases](crate::release): it waits for its snapshot, is left
 //! out by a rollback, or rests while the data of its stack goes back.
 
-use std::path::Path;
-
 use model::{DeploymentOutcome, PendingSnapshot, Service, ServiceSpec, SnapshotStage, TaskState};
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, snapshot_name};
@@ -11,7 +9,7 @@ use store::View;
 use super::draft::Draft;
 use super::slots::{Slots, is_runnable};
 use crate::release::{self, Effect, current_run, is_skipped};
-use crate::{data, volumes};
+use crate::volumes;
 
 /// The circumstances in which a service gets a specification.
 #[derive(Clone, Copy)]
@@ -56,60 +54,17 @@ pub(super) fn begin(
         changes_image,
         starts: true,
     };
-    let has_volumes =
-        |spec: &ServiceSpec| !volumes::written_by(view, &data::with_spec(view, spec)).is_empty();
-    let writers =
-        release::writers_to_snapshot(&service.spec, effect, occasion.application, has_volumes);
+    let writers = volumes::writers_to_snapshot(view, &service.spec, effect, occasion.application);
 
     service.release = model::ServiceRelease {
         pending: (!writers.is_empty()).then(|| PendingSnapshot {
             name: snapshot_name(BEFORE_RELEASE, now),
-            writers: writers.iter().map(|writer| writer.name.clone()).collect(),
+            writers,
             after_deployment: stack.map_or(0, |stack| stack.deployment),
             ..PendingSnapshot::default()
         }),
         ..model::ServiceRelease::default()
     };
-}
-
-/// Returns the directories of the nodes whose files the update of `known` to `spec` may change, and
-/// which get no snapshot.
-pub(crate) fn unprotected_directories(
-    view: &View,
-    known: &Service,
-    spec: &ServiceSpec,
-    application: &[&ServiceSpec],
-) -> Vec<String> {
-    let effect = Effect {
-        changes_image: known.spec.task.container.image != spec.task.container.image,
-        starts: true,
-    };
-    let has_data = |spec: &ServiceSpec| written_sources(spec).next().is_some();
-
-    let mut directories = Vec::new();
-    for writer in release::writers_to_snapshot(spec, effect, application, has_data) {
-        let protected = volumes::written_by(view, &data::with_spec(view, writer));
-        for source in written_sources(writer) {
-            let unprotected = view
-                .volumes_named(&source)
-                .filter(|volume| protected.iter().all(|known| known.id != volume.id));
-            directories.extend(unprotected.filter_map(|volume| volume.folder().map(str::to_owned)));
-
-            let path = Path::new(&source);
-            let mut protected = protected.iter().filter_map(|volume| volume.directory());
-            if path.is_absolute() && !protected.any(|directory| path.starts_with(directory)) {
-                directories.push(source);
-            }
-        }
-    }
-    directories
-}
-
-fn written_sources(spec: &ServiceSpec) -> impl Iterator<Item = String> {
-    let mounts = spec.task.container.mounts.iter();
-    mounts
-        .filter(|mount| !mount.read_only && !spec.task.placement.stateless)
-        .flat_map(|mount| mount.local_sources())
 }
 
 /// Notes that a service has returned to an earlier version, which needs no snapshot and no job.

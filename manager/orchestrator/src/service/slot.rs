@@ -21,7 +21,9 @@ use super::slots::{
     NodeCondition, SlotTasks, condition_and_node, has_ended, is_runnable, may_live, node_condition,
     node_name, serves,
 };
+use crate::moves;
 use crate::restart::{self, RestartDecision};
+use crate::rollout::DEFAULT_MONITOR;
 use crate::{data, pod, shutdown};
 
 /// Why tasks of a node that is leaving the cluster stop.
@@ -302,6 +304,10 @@ fn reconcile_two<'a>(
     }
     let beside = (!stops_first(rules, older, newest)).then_some(older);
     let needs_successor = !can_stay(draft, rules, older, newest);
+    if !needs_successor && let Some(why) = moves::failure(draft.view, newest, draft.now) {
+        draft.take_out(newest, Some(older), TaskState::Shutdown, why);
+        return true;
+    }
     match task_condition(draft, rules, newest) {
         TaskCondition::Ended if needs_successor => {
             start_successor(draft, rules, slot, newest, beside)
@@ -421,6 +427,9 @@ fn move_lasts_at(
         return None;
     }
 
+    if moves::is_unproven(draft.view, newest, draft.now) {
+        return Some(draft.now + DEFAULT_MONITOR);
+    }
     rules.lasts_at(newest)
 }
 

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Config, Deployment, DeploymentOutcome, Network, PortSpec, Release, ReleaseSnapshot,
-    STACK_LABEL, Secret, Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
+    Config, Deployment, DeploymentOutcome, Network, PortSpec, Release, ReleaseSnapshot, Secret,
+    Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
 };
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
+use super::naming::{labelled, shortened};
 use super::release::members;
 use super::validate::{check_name, check_names, check_no_project, check_ports};
 use super::{
@@ -17,8 +18,8 @@ use super::{
     lifecycle, node_bound, objects, outcome, records, selection, waves,
 };
 use crate::plan::{Ids, after};
-use crate::release::{Refusal, is_skipped, no_snapshot_warning};
-use crate::service::releases::{ReleaseContext, unprotected_directories};
+use crate::release::{Effect, Refusal, is_skipped, needs_snapshot};
+use crate::service::releases::ReleaseContext;
 use crate::{check, data, service, volumes};
 
 /// Where a specification comes from.
@@ -40,7 +41,7 @@ pub(super) enum Origin<'a> {
     },
 }
 
-/// What a deployment comes to while it is made.
+/// The changes that a deployment has planned so far.
 pub(super) struct Draft<'a, 'i> {
     pub(super) view: &'a View,
     pub(super) stack_id: String,
@@ -55,6 +56,12 @@ pub(super) struct Draft<'a, 'i> {
     generations: BTreeMap<String, u64>,
     /// The names of the services that get a new revision.
     revised: BTreeSet<String>,
+    /// The names of the services that are removed.
+    gone: BTreeSet<String>,
+    /// Whether the release is of a kind that gets a snapshot.
+    may_change_data: bool,
+    /// The names of the volumes that are copied before it.
+    copied: BTreeSet<String>,
     warnings: Vec<String>,
     now: Timestamp,
     ids: Ids<'i>,
@@ -100,6 +107,9 @@ pub(super) fn run(
         renewals: 0,
         generations: BTreeMap::new(),
         revised: BTreeSet::new(),
+        gone: BTreeSet::new(),
+        may_change_data: false,
+        copied: BTreeSet::new(),
         now,
         ids,
     };
@@ -109,6 +119,7 @@ pub(super) fn run(
         _ => None,
     };
     let gone = selection::no_longer_named(view, &draft.stack_id, &spec, added_later);
+    draft.gone.clone_from(&gone);
     let stays = |name: &str| !gone.contains(name);
     draft
         .warnings
@@ -156,6 +167,12 @@ pub(super) fn run(
                 deploy_service(&mut draft, &ahead, &spec, requested, number, origin)?;
             }
         }
+    }
+
+    if known.is_some() && draft.may_change_data {
+        let application: Vec<&ServiceSpec> = spec.services.iter().collect();
+        let warnings = volumes::snapshot_warnings(&ahead, &application, &draft.copied);
+        draft.warnings.extend(warnings);
     }
 
     let removals = draft.take_away(&gone, &spec);
@@ -275,6 +292,17 @@ impl Draft<'_, '_> {
         ahead
     }
 
+    /// Returns a view in which the services that are no longer listed are being removed, so that
+    /// they are in no conflict with their successors.
+    fn without_removed(&self, view: &View) -> View {
+        let gone = self
+            .gone
+            .iter()
+            .filter_map(|name| view.services().named(name));
+        let removals: Vec<Change> = gone.flat_map(|known| service::remove(known)).collect();
+        after(view, &removals)
+    }
+
     /// Plans the removal of services that are no longer listed, and returns the changes that carry
     /// it out. Networks follow when nothing is attached to them.
     fn take_away(&mut self, gone: &BTreeSet<String>, spec: &StackSpec) -> Vec<Change> {
@@ -328,9 +356,12 @@ impl Draft<'_, '_> {
             ..known.cloned().unwrap_or_default()
         };
         let number = stack.deployment;
+        let mut added_service_ids = Vec::new();
         for created in self.changes.iter_mut().filter_map(Change::created_mut) {
-            if let store::Kind::Revision(revision) = created {
-                revision.deployment = Some(number);
+            match created {
+                store::Kind::Revision(revision) => revision.deployment = Some(number),
+                store::Kind::Service(service) => added_service_ids.push(service.id.clone()),
+                _ => {}
             }
         }
 
@@ -344,6 +375,7 @@ impl Draft<'_, '_> {
             outcome: DeploymentOutcome::Pending.into(),
             generations: std::mem::take(&mut self.generations),
             release: Some(release),
+            added_service_ids,
             ..Deployment::default()
         };
         if let Origin::Kept {
@@ -427,9 +459,9 @@ fn deploy_service(
         }
     }
     objects::check_uses(ahead, requested)?;
-    draft.warnings.extend(
-        check::service(ahead, requested).map_err(|why| StackError::Service(why.to_string()))?,
-    );
+    let warnings = check::service(&draft.without_removed(ahead), requested)
+        .map_err(|why| StackError::Service(why.to_string()))?;
+    draft.warnings.extend(warnings);
 
     let service_id = known.map_or("", |known| known.id.as_str());
     let obstacle = feasible::obstacle(ahead, service_id, requested);
@@ -507,20 +539,19 @@ fn deploy_service(
         Some(_) => draft.summarize(&requested.name, &specified.details),
         None => draft.summarize(&requested.name, &["added".to_owned()]),
     }
-    for volume in volumes::planned_snapshots(ahead, &specified.service, &application)? {
-        specified
-            .details
-            .push(format!("first: a snapshot of volume {volume}"));
-    }
-
-    if let Some(known) = known.filter(|_| specified.replaces_tasks && !occasion.is_rollback) {
-        for directory in unprotected_directories(ahead, known, requested, &application) {
-            let warning = no_snapshot_warning(&directory);
-            if !draft.warnings.contains(&warning) {
-                draft.warnings.push(warning);
-            }
+    let copied = volumes::planned_snapshots(ahead, &specified.service, &application)?;
+    for volume in copied {
+        if draft.copied.insert(volume.clone()) {
+            let detail = format!("first: a snapshot of volume {volume}");
+            specified.details.push(detail);
         }
     }
+    let effect = Effect {
+        changes_image: known
+            .is_none_or(|known| known.spec.task.container.image != requested.task.container.image),
+        starts: specified.replaces_tasks && !occasion.is_rollback,
+    };
+    draft.may_change_data |= needs_snapshot(requested, effect, &application);
 
     if is_skipped(&specified.service) && occasion.is_rollback {
         specified.details.push("is not run again".to_owned());
@@ -540,34 +571,6 @@ fn deploy_service(
         wave,
     });
     Ok(())
-}
-
-/// Adds the stack's label to everything.
-fn labelled(spec: &StackSpec) -> StackSpec {
-    let mut spec = spec.clone();
-    let services = spec.services.iter_mut().map(|service| &mut service.labels);
-    let networks = spec.networks.iter_mut().map(|network| &mut network.labels);
-    let secrets = spec.secrets.iter_mut().map(|secret| &mut secret.labels);
-    let configs = spec.configs.iter_mut().map(|config| &mut config.labels);
-
-    for labels in services.chain(networks).chain(secrets).chain(configs) {
-        labels.insert(STACK_LABEL.to_owned(), spec.name.clone());
-    }
-    spec
-}
-
-/// Names as the stack's file has them.
-fn shortened(error: StackError, stack: &str) -> StackError {
-    let short = |name: String| {
-        let inner = name
-            .strip_prefix(stack)
-            .and_then(|rest| rest.strip_prefix('_'));
-        inner.map_or(name.clone(), str::to_owned)
-    };
-    match error {
-        StackError::Cycle(path) => StackError::Cycle(path.into_iter().map(short).collect()),
-        error => error,
-    }
 }
 
 pub(super) fn removing(noun: &'static str, name: &str) -> StackError {

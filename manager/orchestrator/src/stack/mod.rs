@@ -9,7 +9,7 @@ use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use crate::plan::{Ids, Plan};
-use crate::release::{advice, rollback_reason};
+use crate::release::{Refusal, advice, rollback_reason};
 use crate::{data, volumes};
 
 #[cfg(test)]
@@ -25,6 +25,7 @@ mod hooks;
 mod images;
 mod implicit;
 mod lifecycle;
+mod naming;
 mod node_bound;
 mod objects;
 mod outcome;
@@ -110,7 +111,7 @@ pub fn roll_back(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
-    plan_rollback(view, None, stack, to, false, now, ids)
+    plan_rollback(view, None, stack, to, None, now, ids)
 }
 
 /// Works like [`roll_back`] for a deploy key, which becomes the author of automatic updates. The
@@ -123,7 +124,16 @@ pub fn roll_back_as(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
-    plan_rollback(view, Some(key), stack, to, false, now, ids)
+    plan_rollback(view, Some(key), stack, to, None, now, ids)
+}
+
+/// How much of a stack's data a rollback has to return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataScope {
+    /// All of it, or the rollback is refused.
+    Whole,
+    /// The part that has snapshots.
+    Partial,
 }
 
 /// Works like [`roll_back`], and also returns the volumes to the snapshots of that deployment.
@@ -131,6 +141,7 @@ pub fn roll_back_with_data(
     view: &View,
     stack: &Stack,
     to: Option<u64>,
+    scope: DataScope,
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
@@ -144,7 +155,7 @@ pub fn roll_back_with_data(
             ..DeploymentPlan::default()
         });
     }
-    plan_rollback(view, None, stack, to, true, now, ids)
+    plan_rollback(view, None, stack, to, Some(scope), now, ids)
 }
 
 fn plan_rollback(
@@ -152,7 +163,7 @@ fn plan_rollback(
     key: Option<&model::DeployKey>,
     stack: &Stack,
     to: Option<u64>,
-    with_data: bool,
+    data: Option<DataScope>,
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
@@ -212,7 +223,7 @@ fn plan_rollback(
             later.remove(&name);
         }
     }
-    let reason = rollback_reason(target.number, with_data);
+    let reason = rollback_reason(target.number, data.is_some());
     let mut spec = target.spec.clone();
     for name in after.iter().flat_map(names) {
         if !later.contains(&name) && view.services().named(&name).is_some() {
@@ -220,8 +231,24 @@ fn plan_rollback(
         }
     }
     let mut warnings = Vec::new();
-    let restores = if with_data {
-        volumes::planned_restores(view, target, now)?
+    let restores = if let Some(scope) = data {
+        let restores = volumes::planned_restores(view, target, now)?;
+        let missing = volumes::data_without_snapshot(view, target);
+        // A repeated rollback has nothing left to return, and so can't tear the data apart.
+        if scope == DataScope::Whole && !missing.is_empty() && !restores.is_empty() {
+            let command = rollback_command(target);
+            return Err(Refusal::Partial {
+                data: missing,
+                command,
+            }
+            .into());
+        }
+        warnings.extend(
+            missing
+                .iter()
+                .map(|data| format!("{data} does not go back")),
+        );
+        restores
     } else {
         warnings.extend(advice(
             target.number,

@@ -74,7 +74,17 @@ impl DeploymentPlan {
                 .collect();
             (!names.is_empty()).then(|| format!("{way}: {}", names.join(", ")))
         };
-        ways.into_iter().filter_map(line).collect()
+        let mut lines: Vec<String> = ways.into_iter().filter_map(line).collect();
+
+        let cramped = release.members.iter().filter(|member| member.lacks_room);
+        let names: Vec<&str> = cramped.map(|member| member.service.as_str()).collect();
+        if !names.is_empty() {
+            let names = names.join(", ");
+            lines.push(format!(
+                "stopped first, because no node has room for another task: {names}"
+            ));
+        }
+        lines
     }
 }
 

@@ -9,7 +9,7 @@ use store::View;
 
 use super::{gate_reason, gate_wait};
 use crate::gate::clock;
-use crate::{data, rollout, stability};
+use crate::{data, moves, rollout, stability};
 
 /// A pull that takes longer than this is named.
 const SLOW_PULL: Duration = Duration::from_secs(20);
@@ -24,6 +24,7 @@ pub fn has_lasted(view: &View, task: &Task, now: Timestamp) -> bool {
         TaskState::Running => {
             let monitor = rollout::monitor_period(&service.spec.update_config());
             stability::time_until_lasted(task, monitor, now).is_zero()
+                && !moves::is_unproven(view, task, now)
         }
         TaskState::Complete => {
             let policy = data::spec_of(view, service, task).restart;
@@ -37,6 +38,8 @@ pub fn has_lasted(view: &View, task: &Task, now: Timestamp) -> bool {
 pub fn waiting(view: &View, task: &Task, now: Timestamp) -> Option<Reason> {
     let detail = if let Some(wait) = data::wait_of(view, task) {
         wait.reason
+    } else if let Some(why) = moves::failure(view, task, now) {
+        why.to_owned()
     } else if !task.is_wanted() || task.is_live() {
         return None;
     } else if let Some(start) = task.delayed_until(now) {

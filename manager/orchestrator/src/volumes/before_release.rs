@@ -2,71 +2,137 @@
 //!
 //! The [stage](SnapshotStage) in the service says whose turn it is. The planner of the service ends
 //! `Waiting` and `Copied`. In the other two, an operation on each node copies the volumes: in
-//! `Prepare` while the old tasks run, and in `Finish` just before a new one starts.
+//! `Prepare` while the old tasks run, and in `Finish` just before the first new one starts. All
+//! services of a release wait for the same snapshot.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::OperationKind::{RemoveSnapshot, Snapshot};
 use model::OperationPhase::{Start, Stop};
 use model::volume::LocalCopies;
 use model::{
-    PendingSnapshot, ReleaseSnapshot, STACK_LABEL, Service, ServiceSpec, SnapshotStage, Volume,
+    PendingSnapshot, ReleaseSnapshot, Service, ServiceSpec, SnapshotStage, Stack, Volume,
     VolumeOperation, VolumeRequest,
 };
 use spec::Timestamp;
 use spec::volume::BEFORE_RELEASE;
 use store::{Change, View};
 
-use super::group::{is_up, named, on_node, operations_on, relocation_of};
+use super::application::{NoSnapshot, uncovered, written_by};
+use super::group::{is_up, operations_on, relocation_of};
 use super::request::create;
 use crate::plan::{Ids, Plan};
-use crate::release::{self, Refusal, RollbackSnapshot, TURN_OFF};
+use crate::release::{self, Effect, Refusal, RollbackSnapshot, TURN_OFF};
 use crate::{data, stack};
 
 /// How often the age of snapshots is checked.
 const EXPIRY_INTERVAL: Duration = Duration::from_hours(1);
+/// How long copies that were made during a build wait for its release.
+const MAX_WAIT_FOR_RELEASE: Duration = Duration::from_mins(15);
 
-/// Returns the volumes of a service that a release can copy, and that a rollback can replace.
-pub(crate) fn written_by<'a>(view: &'a View, service: &Service) -> Vec<&'a Volume> {
-    let mut volumes = Vec::new();
-    for (name, node_id) in data::written_sources(view, service) {
-        match node_id {
-            Some(node_id) => volumes.extend(on_node(view, &name, node_id)),
-            None => volumes.extend(named(view, &name)),
-        }
+/// Returns the names of the services whose volumes are copied before the release of `service`.
+///
+/// Any program may migrate any data of its application, so these are all that have volumes. A
+/// volume that can't be copied now only holds the release up if that is
+/// [known to change it](release::directly_affected).
+pub(crate) fn writers_to_snapshot(
+    view: &View,
+    service: &ServiceSpec,
+    effect: Effect,
+    application: &[&ServiceSpec],
+) -> Vec<String> {
+    if !release::needs_snapshot(service, effect, application) {
+        return Vec::new();
     }
+    let has_volumes = |spec: &ServiceSpec| !written_by(view, spec).is_empty();
+    let affected = release::directly_affected(service, effect, application, has_volumes);
 
-    let stack = service.spec.labels.get(STACK_LABEL);
-    // A project's folder may be huge, or have the project itself, so it needs `x-backup` for that.
-    let is_wanted = |volume: &Volume| {
-        let mut policies = service.spec.volumes.iter();
-        volume.folder().is_none()
-            || policies.any(|policy| policy.source == volume.name && policy.backup.is_some())
-    };
-    volumes.retain(|volume| {
-        volume.is_live_on(&volume.node_id)
-            && is_wanted(volume)
-            && !volume.is_stored_elsewhere()
-            && foreign_writer(view, volume, stack).is_none()
-    });
-    volumes
+    let others = application.iter().copied();
+    others
+        .filter(|other| other.name != service.name)
+        .chain([service])
+        .filter(|writer| has_volumes(writer))
+        .filter(|writer| {
+            affected.iter().any(|known| known.name == writer.name)
+                || obstacle(view, writer).is_none()
+        })
+        .map(|writer| writer.name.clone())
+        .collect()
 }
 
-/// Returns the name of a service outside the stack with this name that writes to a volume.
-pub(super) fn foreign_writer(
+/// Returns why the volumes of a service can't be copied now.
+fn obstacle(view: &View, writer: &ServiceSpec) -> Option<NoSnapshot> {
+    let volumes = written_by(view, writer);
+    if volumes.iter().any(|volume| !is_up(view, &volume.node_id)) {
+        Some(NoSnapshot::Unavailable)
+    } else if volumes.iter().any(|volume| is_full(view, volume)) {
+        Some(NoSnapshot::NoRoom)
+    } else {
+        None
+    }
+}
+
+/// Whether the disk of a volume has no room for a snapshot, and no earlier one would expire.
+fn is_full(view: &View, volume: &Volume) -> bool {
+    volume.on(&volume.node_id).is_some_and(|holding| {
+        let needed = || way_back(view, volume).filter(|way_back| way_back.is_needed);
+        holding.lacks_room && expired(holding, needed(), Timestamp::MAX).is_empty()
+    })
+}
+
+/// Returns a warning for each part of an application's data that is not among the volumes with the
+/// names `copied`.
+pub(crate) fn snapshot_warnings(
     view: &View,
-    volume: &Volume,
-    stack: Option<&String>,
-) -> Option<String> {
-    let writes = |service: &Service| {
-        let sources = data::written_sources(view, service);
-        sources.iter().any(|(name, _)| *name == volume.name)
-    };
-    data::services_of(view, volume)
-        .into_iter()
-        .filter(|service| !service.spec.is_one_off())
-        .find(|service| service.spec.labels.get(STACK_LABEL) != stack && writes(service))
-        .map(|service| service.spec.name.clone())
+    application: &[&ServiceSpec],
+    copied: &BTreeSet<String>,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for data in uncovered(view, application, |volume| copied.contains(&volume.name)) {
+        let writer = application.iter().find(|spec| spec.name == data.writer);
+        if let Some(reason) = data.obstacle.or_else(|| obstacle(view, writer?)) {
+            warnings.push(release::no_snapshot_warning(
+                &data.name,
+                &reason.to_string(),
+            ));
+        }
+    }
+    warnings
+}
+
+/// Lets the nodes copy the volumes of a stack while its next release is being built. That release
+/// takes the copies over, and they are deleted if none comes.
+pub fn prepare_snapshot(view: &View, stack: &Stack, now: Timestamp, ids: Ids<'_>) -> Vec<Change> {
+    let services = || view.deployed_services_of(&stack.id);
+    if stack.removing || services().any(|service| service.release.pending.is_some()) {
+        return Vec::new();
+    }
+
+    let writers = services().map(|service| &service.spec);
+    let mut volumes = all_volumes(view, writers.filter(|spec| obstacle(view, spec).is_none()));
+    volumes.retain(|volume| {
+        let lacks_room = volume.on(&volume.node_id).is_some_and(|on| on.lacks_room);
+        !lacks_room && !operations_on(view, volume).any(is_unclaimed)
+    });
+    volumes.sort_by_key(|volume| &volume.node_id);
+
+    let mut changes = Vec::new();
+    for on_one_node in volumes.chunk_by(|one, other| one.node_id == other.node_id) {
+        if let Some(mut operation) = next_copy(view, on_one_node, "", now) {
+            operation.id = ids();
+            operation.request.release = Some(stack.id.clone());
+            changes.extend(create(view, operation));
+        }
+    }
+    changes
+}
+
+/// Whether an operation copies volumes for a release that has not been deployed yet.
+fn is_unclaimed(operation: &VolumeOperation) -> bool {
+    operation.is_release_snapshot()
+        && operation.request.snapshot.is_empty()
+        && !operation.has_ended()
 }
 
 /// Returns the names of the volumes that are copied before the release of a service.
@@ -84,11 +150,7 @@ pub(crate) fn planned_snapshots(
 
     let mut names = Vec::new();
     for volume in volumes_of(view, pending, application.iter().copied()) {
-        let needed = way_back(view, volume).filter(|way_back| way_back.is_needed);
-        let is_full = |holding: &LocalCopies| {
-            holding.lacks_room && expired(holding, needed, Timestamp::MAX).is_empty()
-        };
-        if volume.on(&volume.node_id).is_some_and(is_full) {
+        if is_full(view, volume) {
             return Err(Refusal::NoRoom {
                 volume: volume.name.clone(),
                 service: service.spec.name.clone(),
@@ -104,10 +166,18 @@ fn volumes_of<'a, 's>(
     pending: &PendingSnapshot,
     services: impl Iterator<Item = &'s ServiceSpec>,
 ) -> Vec<&'a Volume> {
-    let mut volumes: Vec<&Volume> = services
-        .filter(|spec| pending.writers.contains(&spec.name))
-        .flat_map(|spec| written_by(view, &data::with_spec(view, spec)))
-        .collect();
+    all_volumes(
+        view,
+        services.filter(|spec| pending.writers.contains(&spec.name)),
+    )
+}
+
+/// Returns the volumes of some services that can be copied, each once.
+fn all_volumes<'a, 's>(
+    view: &'a View,
+    writers: impl Iterator<Item = &'s ServiceSpec>,
+) -> Vec<&'a Volume> {
+    let mut volumes: Vec<&Volume> = writers.flat_map(|spec| written_by(view, spec)).collect();
     volumes.sort_by_key(|volume| (&volume.name, &volume.id));
     volumes.dedup_by_key(|volume| volume.id.clone());
     volumes
@@ -137,7 +207,7 @@ pub(super) fn is_due(view: &View, operation: &VolumeOperation) -> bool {
 /// Plans one step. It has no changes if all snapshots have to wait.
 pub(super) fn step(view: &View, now: Timestamp, ids: Ids<'_>) -> Plan {
     let mut plan = Plan::default();
-    if let Some(operation) = view.operations().iter().find(|one| is_void(view, one)) {
+    if let Some(operation) = view.operations().iter().find(|one| is_void(view, one, now)) {
         plan.changes.push(Change::remove(&**operation));
     } else if let Some(removal) = next_removal(view, now, &mut plan) {
         let id = ids();
@@ -151,14 +221,35 @@ pub(super) fn step(view: &View, now: Timestamp, ids: Ids<'_>) -> Plan {
 }
 
 /// Whether an operation is no longer needed, or has to begin again when its volumes are ready.
-fn is_void(view: &View, operation: &VolumeOperation) -> bool {
+fn is_void(view: &View, operation: &VolumeOperation, now: Timestamp) -> bool {
     let is_ready = |id: &String| {
         let volume = view.volumes().get(id);
         volume.is_some_and(|volume| volume.node_id == operation.to && can_be_copied(view, volume))
     };
-    operation.is_release_snapshot()
-        && !operation.has_ended()
-        && (awaited(view, operation).is_none() || !operation.volume_ids.iter().all(is_ready))
+    if !operation.is_release_snapshot() || operation.has_ended() {
+        return false;
+    }
+
+    let is_wanted = if is_unclaimed(operation) {
+        may_be_claimed(view, operation, now)
+    } else {
+        awaited(view, operation).is_some()
+    };
+    !is_wanted || !operation.volume_ids.iter().all(is_ready)
+}
+
+/// Whether the release for which an operation was begun may still come, or waits for a snapshot.
+fn may_be_claimed(view: &View, operation: &VolumeOperation, now: Timestamp) -> bool {
+    let stack_id = operation.request.release.as_deref().unwrap_or_default();
+    let mut deployments = view.deployments_of(stack_id);
+    if deployments.any(|deployment| deployment.meta.created_at > operation.meta.created_at) {
+        let mut services = view.deployed_services_of(stack_id);
+        return services.any(|service| service.release.pending.is_some());
+    }
+
+    let has_waited =
+        operation.phase() == Stop && now > operation.phase_since + MAX_WAIT_FOR_RELEASE;
+    view.stacks().get(stack_id).is_some() && !has_waited
 }
 
 /// A relocation in its last phase waits for the very task that waits for the snapshot.
@@ -195,11 +286,13 @@ fn advance(view: &View, known: &Service, now: Timestamp, ids: Ids<'_>) -> Option
     }
 
     if pending.error.is_none() {
+        pending.error = lost_node(view, known, &missing);
+    }
+    if pending.error.is_none() {
         if !missing.is_empty() {
             let mut operation = next_copy(view, &missing, &pending.name, now)?;
-            operation.id = ids();
             operation.request.release = Some(known.id.clone());
-            return Some(create(view, operation));
+            return Some(start_or_claim(view, operation, ids));
         }
         if running.is_empty() {
             return Some(conclude(view, known, &pending, &volumes));
@@ -215,6 +308,45 @@ fn advance(view: &View, known: &Service, now: Timestamp, ids: Ids<'_>) -> Option
     let mut service = known.clone();
     service.release.pending = Some(pending);
     Some(vec![Change::update(service)])
+}
+
+/// Returns an error if the node of a `missing` volume is down, and the service could start without
+/// that node. It would otherwise wait for as long as the node is away.
+fn lost_node(view: &View, service: &Service, missing: &[&Volume]) -> Option<String> {
+    let volume = missing.iter().find(|one| !is_up(view, &one.node_id))?;
+    let own = written_by(view, &service.spec);
+    let waits_anyway =
+        service.waiting.is_some() || own.iter().any(|own| own.node_id == volume.node_id);
+
+    (!waits_anyway).then(|| {
+        format!(
+            "the snapshot of volume {} before the release has failed: {} is down; deploy again",
+            volume.name, volume.node_name
+        )
+    })
+}
+
+/// Stores a new operation, or lets one from the build do its work. One that has copied other
+/// volumes is removed first, so that the disk needs no room for both.
+fn start_or_claim(view: &View, operation: VolumeOperation, ids: Ids<'_>) -> Vec<Change> {
+    let prepared = view.operations().iter().find(|other| {
+        let mut volume_ids = other.volume_ids.iter();
+        is_unclaimed(other) && volume_ids.any(|id| operation.volume_ids.contains(id))
+    });
+
+    match prepared {
+        Some(prepared) if prepared.volume_ids == operation.volume_ids => {
+            vec![Change::update(VolumeOperation {
+                request: operation.request,
+                ..VolumeOperation::clone(prepared)
+            })]
+        }
+        Some(prepared) => vec![Change::remove(&**prepared)],
+        None => {
+            let id = ids();
+            create(view, VolumeOperation { id, ..operation })
+        }
+    }
 }
 
 /// Returns the operation for the `missing` volumes of one node, unless these are not ready.

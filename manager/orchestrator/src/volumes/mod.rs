@@ -26,6 +26,7 @@
 //!
 //! Most tests are in `tests/sim/services/tests/simulations`.
 
+mod application;
 mod automatic;
 mod backup_jobs;
 mod before_release;
@@ -56,7 +57,8 @@ mod target;
 mod tests;
 
 pub use automatic::reconcile;
-pub(crate) use before_release::{planned_snapshots, written_by};
+pub use before_release::prepare_snapshot;
+pub(crate) use before_release::{planned_snapshots, snapshot_warnings, writers_to_snapshot};
 pub use check::{InvalidBackups, check_cluster_backups, shared_store_warning};
 pub(crate) use check::{PolicyError, check};
 pub use departure::{EvacuationPlan, departure, leave_behind};
@@ -73,6 +75,6 @@ pub use provenance::ahead_of_code;
 pub use recovery::{DataWithoutBackups, inherit, recover, unreported};
 pub use report::report;
 pub use request::{VolumeRequestError, backup_access, begin, create};
-pub(crate) use rollback::planned_restores;
+pub(crate) use rollback::{data_without_snapshot, planned_restores};
 pub(crate) use standby::{Standby, standbys};
 pub use status::{VolumeStatus, node_problems, periodic_jobs, service_problems, status};

@@ -21,7 +21,7 @@ use super::{provenance, recovery};
 use crate::service::slots::{
     NodeCondition, is_runnable, may_live, node_condition, node_name, serves,
 };
-use crate::{Acks, data, drain};
+use crate::{Acks, data, drain, moves};
 
 /// The next step of an operation that has not ended; none if it has to wait.
 pub(super) fn advance(
@@ -60,6 +60,29 @@ pub fn cancel(
     step.cause = Cause::Cancelled;
     step.fail(&StepError::Cancelled);
     Ok(step.changes())
+}
+
+/// Whether all restores of a rollback are ready to replace their volumes, as any other restore is.
+///
+/// # Errors
+/// The rollback has been given up.
+fn others_are_prepared(view: &View, operation: &VolumeOperation) -> Result<bool, StepError> {
+    let Some(id) = &operation.request.release else {
+        return Ok(true);
+    };
+    let deployment = view.deployments().get(id);
+    let deployment = deployment.filter(|deployment| deployment.release.is_some());
+    let restores = &deployment.ok_or(StepError::Cancelled)?.restores;
+
+    Ok(restores.iter().all(|snapshot| {
+        view.operations().iter().any(|other| {
+            other.request.release.as_ref() == Some(id)
+                && other.volume_ids.contains(&snapshot.volume_id)
+                && (other.phase() > Prepare || other.report.done)
+                && other.error.is_empty()
+                && other.report.error.is_empty()
+        })
+    }))
 }
 
 /// Whether the volumes of a node should be elsewhere.
@@ -129,13 +152,14 @@ impl<'a> Step<'a> {
             }
             Prepare | Finish if !kind.relocates() => self.end(),
             Prepare if kind == Move => self.enter(Copy),
+            Prepare if kind == Restore && !others_are_prepared(view, known)? => {}
             // The files stay as they are, so nothing has to wait for the tasks to stop.
             Prepare if known.keeps_volumes() => {
                 self.stop()?;
                 self.activate();
             }
             Prepare | Copy if self.group.running_job(view).is_some() => {}
-            Copy if self.waits_for_transfers(acks) => {}
+            Copy if self.waits_for_transfers(acks) || self.waits_for_probes() => {}
             Prepare | Copy => self.stop()?,
             Stop if self.may_split_unannounced() => {
                 let from = node_name(view, &known.from);
@@ -198,6 +222,13 @@ impl<'a> Step<'a> {
         self.group.tasks(self.view).any(|(user, task)| {
             serves(self.view, task) && drain::waits_for_transfers(acks, user.service, task, waited)
         })
+    }
+
+    /// Whether the tasks serve on, so that their front pages are known when the new ones answer.
+    fn waits_for_probes(&self) -> bool {
+        let mut tasks = self.group.tasks(self.view);
+        self.now < self.known.meta.created_at + moves::PROBING_TIME
+            && tasks.any(|(user, task)| serves(self.view, task) && moves::is_judged(user.service))
     }
 
     /// Whether a person has asked for this before the source was lost, and so was not warned that

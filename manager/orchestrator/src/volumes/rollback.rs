@@ -1,16 +1,19 @@
 //! Returns the volumes of a stack to their snapshots, for `rollback --with-data`.
 //!
 //! The deployment lists the snapshots that are left, and all services of its stack rest until there
-//! are none. Each restore is an ordinary operation, so a new leader goes on with it. A volume that
-//! has moved since returns to the node that has its snapshot.
+//! are none. Each restore is an ordinary operation, so a new leader goes on with it. None replaces
+//! its volumes before all nodes have checked their snapshots. A volume that has moved since returns
+//! to the node that has its snapshot.
 
 use model::OperationKind::Restore;
+use model::OperationPhase::Activate;
 use model::{Deployment, ReleaseSnapshot, Volume, VolumeOperation};
 use spec::Timestamp;
-use spec::volume::{BEFORE_RESTORE, snapshot_name};
+use spec::volume::{BEFORE_RELEASE, BEFORE_RESTORE, snapshot_name};
 use store::{Change, View};
 
-use super::before_release::{foreign_writer, new_operation};
+use super::application::{foreign_writer, uncovered};
+use super::before_release::new_operation;
 use super::group::{Group, is_up};
 use super::obstacle::Obstacle;
 use super::request::create;
@@ -51,6 +54,26 @@ pub(crate) fn planned_restores(
         planned.push((snapshot.clone(), text));
     }
     Ok(planned)
+}
+
+/// Names the data of a deployment that its snapshots don't bring back.
+pub(crate) fn data_without_snapshot(view: &View, target: &Deployment) -> Vec<String> {
+    let application: Vec<_> = target.spec.services.iter().collect();
+    let is_covered = |volume: &Volume| {
+        let mut snapshots = target.snapshots.iter();
+        snapshots.any(|snapshot| snapshot.volume_id == volume.id && !is_late(target, snapshot))
+    };
+
+    let missing = uncovered(view, &application, is_covered).into_iter();
+    missing.map(|data| data.name).collect()
+}
+
+/// Whether a volume was left out of the first snapshot after a deployment, and only got one before
+/// a later release. The names of snapshots sort by their times.
+fn is_late(target: &Deployment, snapshot: &ReleaseSnapshot) -> bool {
+    snapshot.name.starts_with(BEFORE_RELEASE)
+        && release::outstanding(&target.snapshots)
+            .any(|other| other.name.starts_with(BEFORE_RELEASE) && other.name < snapshot.name)
 }
 
 /// Plans the restore of a snapshot, together with those among `all` that were taken with it.
@@ -120,32 +143,82 @@ pub(super) fn step(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Option<Vec<Change>> {
-    let next = deployment.restores.first()?;
-    let fail = |why: String| Some(vec![Change::update(stack::abandon(deployment, why))]);
-    let begun = view.operations().iter().find(|operation| {
-        operation.request.release.as_ref() == Some(&deployment.id)
-            && operation.volume_ids.contains(&next.volume_id)
-    });
-
-    match begun {
-        Some(operation) if !operation.has_ended() => None,
-        Some(operation) if operation.error.is_empty() => {
-            Some(conclude(view, deployment, operation))
-        }
-        Some(operation) => fail(format!(
-            "the restore of volume {} has failed: {}",
-            next.volume, operation.error
-        )),
-        None if !is_at_rest(view, &deployment.stack_id) => None,
-        None => match operation_for(view, &deployment.spec.name, next, &deployment.restores, now) {
-            Ok(mut operation) => {
-                operation.id = ids();
-                operation.request.release = Some(deployment.id.clone());
-                Some(create(view, operation))
-            }
-            Err(refusal) => fail(refusal.to_string()),
-        },
+    if deployment.restores.is_empty() {
+        return None;
     }
+    let fail = |why: String| {
+        let why = format!("{why}{}", already_restored(view, deployment));
+        Some(vec![Change::update(stack::abandon(deployment, why))])
+    };
+
+    // A restore that has succeeded is recorded before the failure of another one.
+    let begun = |snapshot| operation_of(view, deployment, snapshot);
+    let ended = deployment
+        .restores
+        .iter()
+        .filter_map(begun)
+        .filter(|one| one.has_ended());
+    if let Some(operation) = ended.min_by_key(|one| !one.error.is_empty()) {
+        let mut others = deployment.restores.iter().filter_map(begun);
+        return if operation.error.is_empty() {
+            Some(conclude(view, deployment, operation))
+        } else if others.any(|other| !other.has_ended() && other.phase() >= Activate) {
+            None
+        } else {
+            let volume = &operation.request.volume;
+            fail(format!(
+                "the restore of volume {volume} has failed: {}",
+                operation.error
+            ))
+        };
+    }
+
+    let next = deployment
+        .restores
+        .iter()
+        .find(|snapshot| begun(snapshot).is_none())?;
+    if !is_at_rest(view, &deployment.stack_id) {
+        return None;
+    }
+    match operation_for(view, &deployment.spec.name, next, &deployment.restores, now) {
+        Ok(mut operation) => {
+            operation.id = ids();
+            operation.request.release = Some(deployment.id.clone());
+            Some(create(view, operation))
+        }
+        Err(refusal) => fail(refusal.to_string()),
+    }
+}
+
+fn operation_of<'a>(
+    view: &'a View,
+    deployment: &Deployment,
+    snapshot: &ReleaseSnapshot,
+) -> Option<&'a VolumeOperation> {
+    let mut operations = view.operations().iter().map(AsRef::as_ref);
+    operations.find(|operation: &&VolumeOperation| {
+        operation.request.release.as_ref() == Some(&deployment.id)
+            && operation.volume_ids.contains(&snapshot.volume_id)
+    })
+}
+
+/// Names the volumes that a rollback has replaced before it has failed; empty if there are none.
+fn already_restored(view: &View, deployment: &Deployment) -> String {
+    let names: Vec<&str> = view
+        .operations()
+        .iter()
+        .filter(|operation| operation.request.release.as_ref() == Some(&deployment.id))
+        .filter(|operation| operation.has_ended() && operation.error.is_empty())
+        .flat_map(|operation| &operation.volume_ids)
+        .filter_map(|id| Some(view.volumes().get(id)?.name.as_str()))
+        .collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(
+        "; {} has been restored already, so repeat the rollback to restore the rest",
+        names.join(", ")
+    )
 }
 
 /// Whether no task of the newer version is left that could reach the old data.

@@ -12,7 +12,7 @@ use super::obstacle::StepError;
 use super::provenance::ahead_of_code;
 use crate::gate::condition::find;
 use crate::service::slots::{failure, is_runnable, node_name};
-use crate::{data, rollout, stability, status};
+use crate::{data, moves, rollout, stability, status};
 
 /// How long tasks may take to stop, and to become healthy.
 pub(super) const TASK_TIMEOUT: Duration = Duration::from_mins(15);
@@ -113,8 +113,17 @@ fn has_started(
         PLACEMENT_TIMEOUT
     };
     let monitor = rollout::monitor_period(&service.spec.update_config());
+    let shortfall = newest.and_then(|task| moves::failure(view, task, now));
+    if let Some(why) = shortfall.filter(|_| operation.kind() == OperationKind::Move) {
+        return Err(StepError::SlotDoesNotStart {
+            slot: slot.to_string(),
+            node: node_name(view, &operation.to),
+            why: why.to_owned(),
+        });
+    }
     if tasks.iter().any(|task| {
         is_runnable(task)
+            && task.expected_page.is_none()
             && stability::time_until_proven(task, monitor, now).is_zero()
             && matches!(
                 task.status.state(),

@@ -297,6 +297,16 @@ impl Service for Control {
             .map(Response::new)
     }
 
+    async fn prepare_release(
+        &self,
+        request: Request<PrepareReleaseRequest>,
+    ) -> Answer<PrepareReleaseReply> {
+        let id = request_id(&request)?;
+        stacks::prepare_release(&self.0, &id, &request.into_inner().stack)
+            .await
+            .map(Response::new)
+    }
+
     async fn rollback_stack(
         &self,
         request: Request<RollbackStackRequest>,

@@ -248,7 +248,7 @@ impl Service for Dispatcher {
             match check_report(&view, &node_id, &update.task_id, &status) {
                 Report::UnknownTask => unknown.push(update.task_id),
                 Report::Old => {}
-                Report::New(status) => news.push((update.task_id, status)),
+                Report::New(status) => news.push((update.task_id, *status)),
             }
         }
         if !news.is_empty() {

@@ -73,6 +73,7 @@ impl KeyApi {
         Ok(match path.strip_prefix("/mini.v1.").unwrap_or_default() {
             "Control/DeployStack" => self.unary(request, Self::deploy).await,
             "Control/CheckRights" => self.unary(request, Self::check_rights).await,
+            "Control/PrepareRelease" => self.unary(request, Self::prepare_release).await,
             "Control/RollbackStack" => self.unary(request, Self::roll_back).await,
             "Control/OperateServices" => self.unary(request, Self::operate).await,
             "Control/SetMaintenance" => self.unary(request, Self::set_maintenance).await,
@@ -123,6 +124,7 @@ impl KeyApi {
         let (work, limit) = if is_one_of(&["/DeployStack", "/CheckRights", "/CompareFiles"]) {
             (RequestClass::Deployment, api::MAX_MESSAGE_BYTES)
         } else if is_one_of(&[
+            "/PrepareRelease",
             "/RollbackStack",
             "/OperateServices",
             "/SetMaintenance",
@@ -187,6 +189,18 @@ impl KeyApi {
         Ok(CheckRightsReply {})
     }
 
+    async fn prepare_release(
+        self,
+        request: Request<PrepareReleaseRequest>,
+    ) -> Result<PrepareReleaseReply, Status> {
+        let id = request_id(&request)?;
+        let PrepareReleaseRequest { stack } = request.into_inner();
+        keys::check_stack(&self.key, &stack, true).map_err(status)?;
+
+        let stack = self.stack_id(&stack)?;
+        stacks::prepare_release(&self.manager, &id, &stack).await
+    }
+
     async fn roll_back(
         self,
         request: Request<RollbackStackRequest>,
@@ -197,6 +211,7 @@ impl KeyApi {
             to,
             plan,
             with_data,
+            partial,
         } = request.into_inner();
         // It gives up writes, and leaves snapshots that never expire.
         if with_data {
@@ -212,6 +227,7 @@ impl KeyApi {
             to,
             plan,
             with_data,
+            partial,
         };
         self.paced(
             plan,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use api::v1::planned_change::What;
 use api::v1::{
-    DeployStackReply, DeployStackRequest, ListStacksReply, PlannedChange, RemoveStackReply,
-    RollbackStackRequest, StackView, UpdateImagesRequest,
+    DeployStackReply, DeployStackRequest, ListStacksReply, PlannedChange, PrepareReleaseReply,
+    RemoveStackReply, RollbackStackRequest, StackView, UpdateImagesRequest,
 };
 use model::{BuildSpec, Config, Deployment, Secret, Stack, StackSpec};
 use orchestrator::author::{author_of, set_author};
@@ -134,6 +134,25 @@ fn adoption(requested: api::v1::Adoption) -> Adoption {
     }
 }
 
+pub(crate) async fn prepare_release(
+    manager: &Manager,
+    request_id: &str,
+    stack: &str,
+) -> Result<PrepareReleaseReply, Status> {
+    let prepare = |view: &View| {
+        let stack = find(view.stacks(), stack)?;
+        let ids = &mut identity::new_id;
+        Ok(orchestrator::volumes::prepare_snapshot(
+            view,
+            stack,
+            now(),
+            ids,
+        ))
+    };
+    manager.change(request_id, prepare).await?;
+    Ok(PrepareReleaseReply {})
+}
+
 pub(crate) async fn roll_back(
     manager: &Manager,
     request_id: &str,
@@ -141,12 +160,19 @@ pub(crate) async fn roll_back(
     request: RollbackStackRequest,
 ) -> Result<DeployStackReply, Status> {
     let to = (request.to != 0).then_some(request.to);
+    let scope = if request.partial {
+        stack::DataScope::Partial
+    } else {
+        stack::DataScope::Whole
+    };
     carry_out(manager, request_id, request.plan, &request.stack, |view| {
         let known = find(view.stacks(), &request.stack)?;
         let ids = &mut identity::new_id;
         let planned = match key_id.map(|id| keys::valid(view, id)).transpose()? {
             Some(key) => stack::roll_back_as(view, key, known, to, now(), ids),
-            None if request.with_data => stack::roll_back_with_data(view, known, to, now(), ids),
+            None if request.with_data => {
+                stack::roll_back_with_data(view, known, to, scope, now(), ids)
+            }
             None => stack::roll_back(view, known, to, now(), ids),
         };
         let mut plan = planned.map_err(|error| Status::failed_precondition(error.to_string()))?;

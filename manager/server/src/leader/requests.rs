@@ -53,7 +53,7 @@ pub(super) async fn judge_updates(manager: Manager) {
 /// Chooses the sites that are probed in the next round. Returns whether any update is judged.
 pub(super) fn choose_probes(manager: &Manager) -> bool {
     let view = manager.replica().view();
-    let sites = trials::sites_to_probe(&view);
+    let sites = trials::sites_to_probe(&view, crate::clock::now());
     let is_needed = !sites.is_empty() || trials::judged(&view).next().is_some();
     let nodes = view.nodes().iter();
     let nodes = nodes.filter(|node| node.status.gets_traffic() && !node.pending);

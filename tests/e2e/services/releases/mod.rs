@@ -9,6 +9,7 @@ use crate::services::applications::shop_script;
 
 const SHOP: &str = include_str!("shop.yaml");
 const NOTES: &str = include_str!("notes.yaml");
+const TRACKER: &str = include_str!("tracker.yaml");
 const CACHE: &str = include_str!("cache.yaml");
 
 const FUNCTIONS: &str = r#"
@@ -87,6 +88,90 @@ fn a_stack_gets_a_dropped_column_back() {
     check(1, SHOP, DROPPED_COLUMN);
 }
 
+#[test]
+fn an_application_that_migrates_when_it_starts_gets_all_its_data_back() {
+    let script = r#"
+    upload() { minictl compose exec web sh -c "echo $2 >/uploads/$1"; }
+    uploads() { minictl compose exec web sh -c 'cd /uploads; grep "" *' | xargs; }
+    up; sql "insert into orders (v1) values ('a')"; upload logo first; upload report first
+
+    export APP=2; code 2 minictl compose plan >../plan
+    grep 'snapshot of volume shop_pgdata' ../plan; grep 'snapshot of volume shop_uploads' ../plan
+    up; sql "insert into orders (v2) values ('b')"; upload report second
+    APP=3 up; prints 'v3: 2 orders' page; has_snapshots 4
+
+    minictl compose rollback --to 1 --with-data --yes; prints 'v1: 1 orders' page
+    [ "$(uploads)" = 'logo:first report:first' ]
+    upload logo changed
+    minictl volume restore --only shop_uploads $(snapshots before-release | tail -1)
+    [ "$(uploads)" = 'logo:first report:second' ]"#;
+    check(1, TRACKER, script);
+}
+
+#[test]
+fn no_volume_goes_back_if_another_node_has_a_damaged_snapshot() {
+    let script = r#"
+    up; minictl compose exec web touch /uploads/first
+    minictl volume move shop_pgdata node1 || true; minictl volume move shop_uploads node2 || true
+    APP=2 up; sql "insert into orders (v2) values ('a')"
+    rm $MINI_DATA_ROOT/../../node2/data/volumes/_snapshot-*/_data/first
+
+    refuses damaged minictl compose rollback --with-data --yes
+    code 1 snapshots before-restore; eventually prints 1 sql 'select count(v2) from orders'"#;
+    check(2, TRACKER, script);
+}
+
+#[test]
+fn half_of_the_data_only_goes_back_on_request() {
+    let script = r#"
+    mkdir ../uploads; export UPLOADS=$(realpath ../uploads); up
+    APP=2 refuses '/uploads gets no snapshot' minictl compose plan; APP=2 up
+
+    refuses '--to 1 --with-data --partial' minictl compose rollback --with-data --yes
+    prints 'v2: 0 orders' page
+    minictl stack rollback shop --to 1 --with-data --partial --yes 2>../warnings
+    grep '/uploads does not go back' ../warnings; prints 'v1: 0 orders' page"#;
+    check(1, &TRACKER.replace("uploads:/", "$UPLOADS:/"), script);
+}
+
+#[test]
+fn a_migration_outlasts_its_health_check() {
+    let with_check = TRACKER.replace(
+        "    ports:",
+        "    healthcheck: {test: test -e /tmp/index.html, interval: 5s, retries: 3}\n    ports:",
+    );
+    let script = "minictl up -d --wait db; up
+    APP=2 MIGRATION_SECONDS=30 up; prints 'v2: 0 orders' page";
+    check(1, &with_check, script);
+}
+
+#[test]
+fn the_next_release_waits_for_a_migration() {
+    // The third version can only start on the schema of the second.
+    let script = "up
+    APP=2 MIGRATION_SECONDS=30 up >../log 2>&1 &
+    eventually grep busy ../log
+    APP=3 up; prints 'v3: 0 orders' page; wait";
+    check(1, TRACKER, script);
+}
+
+#[test]
+fn a_snapshot_is_prepared_during_the_build() {
+    // The first build never ends, so the copy is from before any deployment.
+    let script = r#"
+    printf 'FROM 127.0.0.1:5000/redis\nARG WAIT\nRUN sleep $WAIT' >Dockerfile
+    WAIT=0 up; redis set key first; redis save
+    drafts() { find $MINI_DATA_ROOT/volumes/.[!.]*/_data -name dump.rdb -printf '%i\n' | grep .; }
+
+    WAIT=9999 minictl up -d --wait --build & eventually drafts; prepared=$(drafts); kill $!
+    WAIT=0.1 minictl up -d --wait --build; has_snapshots 1; code 1 drafts
+    [ $(stat -c %i $MINI_DATA_ROOT/volumes/_snapshot-*/_data/dump.rdb) = $prepared ]"#;
+    let file = "services:
+  db: {build: {context: ., args: {WAIT: '${WAIT:-0}'}}, command: redis-server --dir /data, volumes: [data:/data]}
+volumes: {data: }";
+    check(1, file, script);
+}
+
 /// The old `web` runs all the time, and answers with errors.
 const RETRIED_MIGRATION: &str = r#"
     open_shop
@@ -158,9 +243,27 @@ fn a_release_without_room_is_refused_and_a_rollback_needs_none() {
         DB=2 refuses 'no room' minictl compose plan; DB=2 refuses 'no room' up
         prints VERSION=1 minictl compose exec db env
 
-        fill 40M; DB=2 up; DB=3 up; has_snapshots 1; redis set key second
+        fill 40M; DB=2 up; fill 40M; DB=3 up; has_snapshots 1; redis set key second
         minictl compose rollback --with-data --yes; prints first redis get key"#;
     check(0, CACHE, script);
+}
+
+#[test]
+fn a_full_disk_neither_stops_the_release_of_another_service_nor_a_rollback() {
+    let script = r#"
+        volumes=$MINI_DATA_ROOT/volumes
+        mkdir -p $volumes; mount -t tmpfs -o size=100m none $volumes; trap "umount -l $volumes" EXIT
+        fill() { minictl compose exec db sh -c "head -c $1 /dev/urandom >/data/large"; }
+        fill_cache; fill 60M
+        APP=2 eventually refuses 'its disk has no room' minictl compose plan
+        APP=2 up; has_snapshots 0
+
+        # Three copies of the file don't fit, but the snapshots share one.
+        fill 40M; APP=3 eventually refuses 'snapshot of volume' minictl compose plan
+        redis save; APP=3 up; redis set key second; redis save; APP=1 up; has_snapshots 2
+        minictl compose rollback --to 2 --with-data --yes; prints first redis get key"#;
+    let web = "services:\n  web: {image: '127.0.0.1:5000/databases:${APP:-1}', stop_signal: SIGKILL, command: sleep 1d, volumes: [$PROGRAMS]}";
+    check(1, &CACHE.replace("services:", web), script);
 }
 
 const TOO_LATE: &str = "

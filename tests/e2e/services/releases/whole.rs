@@ -68,6 +68,9 @@ fn a_rollback_and_a_renamed_site_lose_no_request() {
     sed -i 's/^  web:/  front:/' compose.yaml
     V=2 FAULT=missing GATE_TIMEOUT=15s visit refuses 'instead of 200' up
     [ "$(pages)" = 'web1 api1, ' ]
+    V=2 FAULT=exit visit refuses 'Error: no such page' up
+    prints 'no such page' minictl compose logs --since 10m
+    V=2 minictl compose plan 2>../warnings || true; code 1 grep 'same host' ../warnings
     V=2 visit up; [ "$(pages)" = 'web1 api1, web2 api2, ' ]
     [ "$(minictl compose ps --format '{{.Service}}' | sort -u | xargs)" = 'api front worker' ]"#,
     );

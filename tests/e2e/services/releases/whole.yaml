@@ -26,6 +26,7 @@ services:
       - sh
       - -c
       - |
+        [ "$$FAULT" != exit ] || { echo 'Error: no such page'; exit 7; }
         [ "$$FAULT" = missing ] || wget -qO /first-call http://api
         mkdir -p /www/cgi-bin
         printf '#!/bin/sh\necho; echo "web%s $$(wget -qO- http://api)"\n' $$V >/www/cgi-bin/index.cgi

@@ -16,14 +16,14 @@ const MIN_AGE: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(10);
 
 /// The state of a container's processes at one instant.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Activity {
     /// The processor time that they have used, without those that have ended or only just begun.
     pub processor_time: Duration,
     /// Whether one has a TCP connection to the outside.
     pub has_connection: bool,
-    /// Whether one accepts TCP connections, even if only from localhost.
-    pub listens: bool,
+    /// The ports on which they accept TCP connections, even if only from localhost.
+    pub tcp_ports: Vec<u16>,
 }
 
 impl Containers<'_> {
@@ -40,14 +40,17 @@ impl Containers<'_> {
             .map_err(running::failed("list the processes of", name))?;
 
         let uptime = uptime();
-        let mut sockets = sockets.iter();
         Ok(Some(Activity {
             processor_time: pids
                 .into_iter()
                 .filter_map(|pid| processor_time(pid, uptime?))
                 .sum(),
             has_connection: network::has_connection(pid),
-            listens: sockets.any(|socket| socket.port.transport == Transport::Tcp),
+            tcp_ports: sockets
+                .iter()
+                .filter(|socket| socket.port.transport == Transport::Tcp)
+                .map(|socket| socket.port.number)
+                .collect(),
         }))
     }
 }

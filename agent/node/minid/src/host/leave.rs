@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_UNANSWERED: u32 = 10;
 
 impl Host {
-    /// Waits until the managers have moved the volumes of services to other nodes. Returns the data
+    /// Waits until the managers have moved the volumes and tasks to other nodes. Returns the data
     /// that stays on this host.
     ///
     /// # Errors
@@ -59,7 +59,7 @@ impl Host {
                 Some(DepartReply {
                     refusal: Some(why), ..
                 }) => return Err(Status::failed_precondition(why)),
-                Some(reply) if !reply.moves_volumes => return Ok(reply.left_behind),
+                Some(reply) if !reply.hands_over => return Ok(reply.left_behind),
                 Some(_) => unanswered = 0,
                 None => {
                     let volumes = self.volumes_of_services()?;

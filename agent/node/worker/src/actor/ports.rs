@@ -43,8 +43,16 @@ impl Actor {
             return;
         };
         entry.ports.end_reading(listening.as_ref());
-        let busy_for =
-            activity.and_then(|activity| entry.ports.work.note(activity, Instant::now()));
+        let assigned = self.assignments.tasks().get(task);
+        let expected = assigned.and_then(|assigned| assigned.expected_ports.as_ref());
+        let mut early_ports = expected.map_or_else(Vec::new, |expected| expected.known.clone());
+        early_ports.retain(|port| Some(*port) != entry.wanted.awaited_port);
+        let busy_for = activity.and_then(|activity| {
+            entry
+                .ports
+                .work
+                .note(&activity, &early_ports, Instant::now())
+        });
 
         let mut status = entry.status.clone();
         status.listening = listening.or(status.listening);

@@ -93,7 +93,7 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     /// Set this status; the caller fills in `at`.
-    Become(TaskStatus),
+    Become(Box<TaskStatus>),
     /// Do this, then decide again.
     Do(Action),
     /// Nothing until something changes.
@@ -108,7 +108,7 @@ const GONE: &str = "its container was removed";
 pub fn step(wanted: Desired, status: &TaskStatus, observed: &Observed) -> Step {
     let next = next(wanted, status, observed);
     if next != *status {
-        return Step::Become(next);
+        return Step::Become(Box::new(next));
     }
     match action(wanted, status, observed) {
         Some(action) => Step::Do(action),
@@ -219,7 +219,12 @@ fn live(wanted: Desired, next: &mut TaskStatus, observed: &Observed) {
             None => become_state(next, TaskState::Running, "started"),
             Some(port) => {
                 next.set_cause(Cause::NotListening);
-                next.message = format!("not listening on port {port} yet");
+                let busy = if next.busy_for_ms > 0 {
+                    "busy, and "
+                } else {
+                    ""
+                };
+                next.message = format!("{busy}not listening on port {port} yet");
             }
         },
         (TaskState::Starting, Health::Starting) if !output.is_empty() => {

@@ -208,7 +208,7 @@ fn settle(
         match step(wanted, status, observed) {
             Step::Become(next) => {
                 states.push(told(Step::Become(next.clone())));
-                *status = next;
+                *status = *next;
             }
             Step::Do(action) => return (states, Some(action)),
             Step::Rest => return (states, None),
@@ -392,7 +392,7 @@ awaits_hooks: false,
                         prop_assert!(!before.is_final() || after == before);
                         prop_assert!(after.is_final() || rung(after) <= rung(before).max(2) + 1);
                         prop_assert!(!next.routable || (after == Running && desired == Running && assigned));
-                        status = next;
+                        status = *next;
                     }
                     Step::Do(action) => {
                         match action {

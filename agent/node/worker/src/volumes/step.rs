@@ -84,8 +84,18 @@ impl Volumes {
             return Ok(StepReport::default());
         }
         let name = order.request.snapshot.clone();
-        self.blocking(move |engine| engine.copies().finish_snapshot(capture, &name).map(frozen))
-            .await
+        let taken = self
+            .blocking(move |engine| engine.copies().finish_snapshot(capture, &name))
+            .await?;
+
+        // The next snapshot shares its files. With the old estimate, older ones would be removed.
+        let mut news = lock(&self.news);
+        for volume in &order.volumes {
+            if let Some(size) = news.sizes.get_mut(&volume.id) {
+                size.next_snapshot = 0;
+            }
+        }
+        Ok(frozen(taken))
     }
 
     /// Sends the volumes again and again, for as long as that gets faster.

@@ -68,6 +68,7 @@ pub(super) fn roll_back(
         to: to.unwrap_or_default(),
         plan: source.args.dry_run,
         with_data: data.with_data,
+        partial: data.partial,
     };
     let wait = WaitArgs {
         detach: false,

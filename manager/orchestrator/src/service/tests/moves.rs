@@ -7,6 +7,7 @@ use model::{
 };
 
 use super::world::{World, web};
+use crate::handover::{Handover, handover};
 use crate::rollout::DEFAULT_MONITOR;
 use crate::service::draft::ORPHAN_AFTER;
 
@@ -42,6 +43,27 @@ fn a_drained_node_is_left_when_others_have_taken_over() {
         (old.id, "moved to another node")
     );
     assert_eq!(on(&world, &id, "n2").len(), 2);
+}
+
+#[test]
+fn a_node_may_leave_when_its_successors_have_lasted_or_there_can_be_none() {
+    for nodes in [1, 2] {
+        let mut world = World::new(nodes);
+        world.up(web("v1", 2));
+        world.run();
+        world.pass(DEFAULT_MONITOR);
+        let verdict = |world: &World| {
+            let node = world.state.nodes().get("n1").unwrap();
+            handover(&world.state, node, world.now)
+        };
+        assert_eq!(verdict(&world), Handover::NotBegun);
+
+        world.available("n1", Availability::Drain);
+        world.run();
+        assert_eq!(verdict(&world), Handover::Moving);
+        world.pass(DEFAULT_MONITOR);
+        assert_eq!(verdict(&world), Handover::Complete);
+    }
 }
 
 #[test]

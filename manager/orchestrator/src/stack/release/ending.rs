@@ -301,13 +301,15 @@ impl Step<'_, '_> {
             .or_else(|| records::rollback_target(self.view, stack?));
 
         match target {
-            Some(target) if target.snapshots.is_empty() => {
-                format!("{note}; `{}` takes it back", rollback_command(target))
+            Some(target) => {
+                let data = if target.snapshots.is_empty() {
+                    ""
+                } else {
+                    ", and with --with-data also the old data"
+                };
+                let command = rollback_command(target);
+                format!("{note}; `{command}` restores the old image{data}")
             }
-            Some(target) => format!(
-                "{note}; `{} --with-data` takes both back",
-                rollback_command(target)
-            ),
             None => note,
         }
     }

@@ -172,6 +172,11 @@ impl<'a> Step<'a, '_> {
         {
             return;
         }
+        // The first copy may take minutes, and no service must be down for that long.
+        if let Some(reason) = tasks::awaited_copy(self.view, &self.release) {
+            self.release.message = reason;
+            return;
+        }
         // A new task must find its side in the kernel when it starts.
         if self.release.has_sides() && !self.is_programmed(self.known.meta.version) {
             return;

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use ipnet::Ipv4Net;
-use model::release::MemberRole;
+use model::release::{Member, MemberRole};
 use model::{Release, Resources, Service, Task};
 use store::{Change, Kind, View};
 
 use super::members::roll;
 use crate::allocator;
+use crate::constraint::Constraint;
 use crate::plan::after;
-use crate::service::slots::node_name;
+use crate::service::slots::{NodeCondition, condition_of, node_name};
 use crate::stack::DeploymentPlan;
 
 /// The memory that is in use and free, in bytes, as far as the nodes have reported it.
@@ -42,9 +43,38 @@ pub fn fit_into(view: &View, plan: &mut DeploymentPlan, memory: &MemoryUse) {
             && let Some(release) = &mut deployment.release
             && let Some(shortage) = shortage(&view, release, memory)
         {
+            for member in &mut release.members {
+                member.lacks_room =
+                    member.role() == MemberRole::Beside && !fits_once_more(&view, member);
+            }
             roll(release, shortage);
         }
     }
+}
+
+/// Whether any node can reserve the resources for one more task of a service.
+fn fits_once_more(view: &View, member: &Member) -> bool {
+    let Some(service) = view.services().named(&member.service) else {
+        return true;
+    };
+    let needs = Needs {
+        reserved: service.spec.task.resources.reservations,
+        memory_bytes: 0,
+    };
+    let constraints = service.spec.task.placement.constraints.iter();
+    let constraints: Vec<Constraint> = constraints
+        .filter_map(|text| Constraint::parse(text).ok())
+        .collect();
+
+    view.nodes()
+        .iter()
+        .filter(|node| condition_of(node) == NodeCondition::Active)
+        .filter(|node| {
+            constraints
+                .iter()
+                .all(|constraint| constraint.matches(node))
+        })
+        .any(|node| lack_of_node(view, &node.id, &needs, &MemoryUse::default()).is_none())
 }
 
 fn shortage(view: &View, release: &Release, memory: &MemoryUse) -> Option<String> {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use model::release::{Member, MemberRole};
 use model::{
-    Deployment, Release, RestartCondition, RolloutState, Service, ServiceMode, Task, TaskState,
+    Deployment, Release, RestartCondition, RolloutState, Service, ServiceMode, SnapshotStage, Task,
+    TaskState,
 };
 use spec::Timestamp;
 use store::View;
@@ -144,6 +145,18 @@ pub(super) fn is_prepared(view: &View, service: &Service) -> bool {
     let tasks = new.tasks().iter();
     let prepared = tasks.filter(|task| task.is_wanted() && task.status.state() >= TaskState::Ready);
     prepared.count() as u64 >= condition::wanted(view, service, &new)
+}
+
+/// Says which volumes the nodes are still copying for the snapshot of a release, if any.
+pub(super) fn awaited_copy(view: &View, release: &Release) -> Option<String> {
+    let pending = release
+        .members
+        .iter()
+        .filter_map(|member| view.services().named(&member.service))
+        .filter_map(|service| service.release.pending.as_ref())
+        .find(|pending| pending.stage() == SnapshotStage::Copying && pending.error.is_none())?;
+    let writers = pending.writers.join(", ");
+    Some(format!("taking a snapshot of the volumes of {writers}"))
 }
 
 /// Returns a reason why the release can't succeed, if there is one.

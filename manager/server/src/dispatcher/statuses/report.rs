@@ -22,7 +22,7 @@ pub(crate) enum Report {
     /// The report says nothing new.
     Old,
     /// It is the task's status from now on.
-    New(TaskStatus),
+    New(Box<TaskStatus>),
 }
 
 /// Checks a report about a task. States only move forward, final states don't change, and fields of
@@ -73,7 +73,7 @@ pub(crate) fn check_report(
     if same == task.status {
         Report::Old
     } else {
-        Report::New(status)
+        Report::New(Box::new(status))
     }
 }
 

@@ -78,7 +78,7 @@ fn a_report_counts_when_it_leads_forward() {
 #[test]
 fn a_report_is_held_to_what_can_be() {
     let news = |told: TaskStatus| match check_report(&view(TaskState::Assigned), "n", "t", &told) {
-        Report::New(status) => status,
+        Report::New(status) => *status,
         other => panic!("{other:?}"),
     };
     let routable = |state, health: Health| {

@@ -81,7 +81,7 @@ fn changes(view: &View, batch: &[(String, PendingReport)]) -> Vec<Change> {
     ) {
         Report::New(status) => {
             let mut task = Task::clone(view.tasks().get(task_id)?);
-            task.status = status;
+            task.status = *status;
             Some(Change::update(task))
         }
         Report::UnknownTask | Report::Old => None,

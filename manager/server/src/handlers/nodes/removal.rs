@@ -1,5 +1,5 @@
-//! Removes nodes. Their volumes move first. Then their tasks end, so that none of them runs beside
-//! its successor.
+//! Removes nodes. Their volumes and tasks move first, as in a drain. Then the remaining tasks end,
+//! so that none of them runs beside its successor.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use api::refusal::{self, Reason, refuse};
 use api::v1::{DepartReply, DepartRequest, RemoveNodeRequest};
 use diagnosis::{Advice, Kind, Problem};
 use model::{Availability, Cluster, Node, NodeRole, NodeState, Revocation, Task};
+use orchestrator::handover::{Handover, handover};
 use orchestrator::reaper::may_run_unseen;
 use orchestrator::volumes;
 use store::{Change, View};
@@ -22,9 +23,9 @@ const MAX_NAMED: usize = 5;
 /// The next step of a removal.
 #[derive(Debug, PartialEq)]
 pub(super) enum Step {
-    /// Its volumes are to move, or its tasks to end.
+    /// Its volumes and tasks are to move, or its tasks to end.
     Clear(Vec<Change>),
-    /// Its volumes have not moved yet, or its tasks have not ended.
+    /// Its volumes and tasks have not moved yet, or its tasks have not ended.
     Wait,
     /// The node goes, and its certificates are revoked.
     Remove(Vec<Change>),
@@ -49,6 +50,21 @@ pub(super) fn next(
             return Ok(Step::Wait);
         }
     }
+    if !request.allow_duplicate_tasks {
+        match handover(view, node, now()) {
+            Handover::NotBegun => return Ok(Step::Clear(drain(node))),
+            Handover::Moving => return Ok(Step::Wait),
+            Handover::Failed(why) => {
+                let insist = format!(
+                    "minictl node rm --force --allow-duplicate-tasks {}",
+                    node.description.hostname
+                );
+                return Err(Status::failed_precondition(stays(node, &why, &insist)));
+            }
+            Handover::Complete => {}
+        }
+    }
+
     let answers = !node.status.state().is_away();
     let running: Vec<&Task> = view
         .tasks_on(&node.id)
@@ -99,17 +115,46 @@ pub(crate) fn depart(
         refusal: departure.refusal(node).filter(|_| !request.force),
         ..DepartReply::default()
     };
-    let changes = if reply.refusal.is_some() {
-        Vec::new()
-    } else if departure.is_moving {
-        reply.moves_volumes = true;
-        departure.changes
-    } else {
-        reply.ends_tasks = true;
-        reply.left_behind = orchestrator::data::on_node(view, &node.id);
-        clear(node)
+    let changes = match handover(view, node, now()) {
+        _ if reply.refusal.is_some() => Vec::new(),
+        _ if departure.is_moving => {
+            reply.hands_over = true;
+            departure.changes
+        }
+        Handover::NotBegun => {
+            reply.hands_over = true;
+            drain(node)
+        }
+        Handover::Moving => {
+            reply.hands_over = true;
+            Vec::new()
+        }
+        Handover::Failed(why) if !request.force => {
+            reply.refusal = Some(stays(node, &why, "minictl cluster leave --force"));
+            Vec::new()
+        }
+        Handover::Failed(_) | Handover::Complete => {
+            reply.ends_tasks = true;
+            reply.left_behind = orchestrator::data::on_node(view, &node.id);
+            clear(node)
+        }
     };
     (changes, reply)
+}
+
+fn drain(node: &Node) -> Vec<Change> {
+    let mut drained = node.clone();
+    drained.spec.availability = Availability::Drain.into();
+    vec![Change::update(drained)]
+}
+
+/// Explains that a node stays because a task doesn't work elsewhere. `insist` is the command that
+/// removes it anyway.
+fn stays(node: &Node, why: &str, insist: &str) -> String {
+    let name = &node.description.hostname;
+    format!(
+        "{name} stays in the cluster, because {why}. It is drained now: undo that with `minictl node update --availability active {name}`, or go on anyway with `{insist}`"
+    )
 }
 
 /// Marks a node as leaving. It gets no new tasks, and the orchestrator stops the others before it
@@ -171,7 +216,7 @@ fn may_go(node: &Node, suspected: bool, force: bool) -> Result<(), Status> {
     }
     if node.status.state() == NodeState::Ready && !force {
         return Err(Status::failed_precondition(format!(
-            "{name} is up: run `minictl cluster leave` on it first, or stop its tasks and remove it with `minictl node rm --force {name}`"
+            "{name} is up: move its tasks with `minictl node drain {name}`, which names any that can't move, and then remove it with `minictl node rm --force {name}`"
         )));
     }
     Ok(())
@@ -340,14 +385,22 @@ mod tests {
         };
         let node = state.nodes().get("n").expect("the node").clone();
         assert_eq!(unfinished(&node), None);
-        let Ok(Step::Clear(changes)) = next(&state, &node, false, &request) else {
-            panic!("its task runs");
-        };
-        let applied = state.apply(Transaction {
-            changes,
-            ..Transaction::default()
-        });
-        assert_eq!(applied.reply.refusal, None);
+
+        // It is drained first. No successor comes, so its task is stopped then.
+        for is_leaving in [false, true] {
+            let node = state.nodes().get("n").expect("the node");
+            let Ok(Step::Clear(changes)) = next(&state, node, false, &request) else {
+                panic!("its task runs");
+            };
+            let applied = state.apply(Transaction {
+                changes,
+                ..Transaction::default()
+            });
+            assert_eq!(applied.reply.refusal, None);
+            let node = state.nodes().get("n").expect("the node");
+            assert_eq!(unfinished(node).is_some(), is_leaving);
+        }
+
         let mut node = Node::clone(state.nodes().get("n").expect("the node"));
         assert_eq!(node.spec.availability(), Availability::Drain);
         assert_eq!(word(&state, &request), "wait");

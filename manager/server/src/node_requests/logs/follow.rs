@@ -1,5 +1,6 @@
 //! Which tasks' logs are requested, including tasks that are created later.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::v1::ArchivedLogs;
@@ -38,10 +39,16 @@ impl LogTarget {
         let service_ids: Vec<String> = match self {
             LogTarget::Task(_) => return Vec::new(),
             LogTarget::Service(id) => vec![id.clone()],
-            LogTarget::Stack(id) => view
-                .services_of(id)
-                .map(|service| service.id.clone())
-                .collect(),
+            LogTarget::Stack(id) => {
+                let deployments = view.deployments_of(id);
+                let added = deployments.flat_map(|deployment| &deployment.added_service_ids);
+                let ids: BTreeSet<&String> = view
+                    .services_of(id)
+                    .map(|service| &service.id)
+                    .chain(added)
+                    .collect();
+                ids.into_iter().cloned().collect()
+            }
         };
         let nodes = view
             .nodes()

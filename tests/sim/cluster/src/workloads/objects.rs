@@ -134,6 +134,7 @@ pub(super) async fn stacks(operator: &Operator<'_>) {
             ..DeployStackRequest::default()
         }));
     }
+    send!(operator.prepare_release(PrepareReleaseRequest { stack: NAME.into() }));
     send!(operator.rollback_stack(RollbackStackRequest {
         stack: NAME.into(),
         to: 1,

@@ -469,3 +469,28 @@ fn a_first_deployment_whose_site_answers_with_errors_is_no_success_however_often
         assert_eq!(outcome(&world, number), RequestsFailed);
     }
 }
+
+#[test]
+fn a_release_needs_no_room_for_a_second_task() {
+    let mut world = deployed(9);
+    let version = |number| {
+        let mut spec = shop(number);
+        edit(&mut spec, "shop_web", |_| {
+            let web = attached(replicated("shop_web", &format!("web:{number}"), 3), "net");
+            reserving(site(web), 5 << 30)
+        });
+        spec
+    };
+    world.deploy(&version(1)).unwrap();
+    world.run_for(2 * MINUTE);
+
+    world.deploy(&version(2)).unwrap();
+    world.run_for(5 * MINUTE);
+    assert_eq!(outcome(&world, 3), Succeeded);
+
+    world.image("web:3", Behaviour::ending(2000, 1));
+    world.deploy(&version(3)).unwrap();
+    world.run_for(5 * MINUTE);
+    assert_eq!(outcome(&world, 4), RolledBack);
+    assert_runs(&world, &version(2));
+}

@@ -4,6 +4,7 @@ mod first_placement;
 mod moving;
 mod random;
 mod room;
+mod snapshots;
 mod staying;
 mod writers;
 
