@@ -1,15 +1,17 @@
 //! The release of an application of six services whose programs start at once, with a visitor. The
-//! peer is the same release task by task.
+//! peer is the same release task by task. And a release beside much data, which gets a snapshot.
 
 use tests::cluster_registry::BUSYBOX;
-use tests::{Cluster, Host};
+use tests::databases::{programs, version};
+use tests::{Cluster, Host, Running, wait};
 
 use crate::measure::{Count, percentile};
 use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
-use crate::volumes::{Measure, row};
+use crate::volumes::{Measure, SCALE, SERVER, row, scattered_updates};
 
-pub(crate) const ROWS: [(&str, Measure); 1] = [("release", rows)];
+pub(crate) const ROWS: [(&str, Measure); 2] =
+    [("release", rows), ("release-beside-data", data_rows)];
 
 const RELEASES: Count = Count(3);
 
@@ -48,6 +50,37 @@ awk -v new="$new" -v began="$began" -v ended="$ended" '
     { last = $1 }
     END { if (!seen) exit 1; print ended - began, seen - began, changes, failed + 0 }' ../pages
 "#;
+
+const GALLERY: &str = r#"
+services:
+  db:
+    image: 127.0.0.1:5000/databases:1
+    command: [sh, -c, "$SERVER"]
+    environment: {PGHOST: /tmp, PGUSER: postgres}
+    stop_signal: SIGINT
+    volumes: [pgdata:/data, "$PROGRAMS"]
+  files: {image: $BASE, init: true, command: sleep 1d, volumes: [uploads:/uploads]}
+  web: {build: ., init: true, ports: [{target: 80, published: 8080, mode: http}]}
+volumes: {pgdata: {}, uploads: {}}
+"#;
+
+/// The uploads are this many directories, each with 100 files of half a megabyte.
+const ALBUMS: Count = Count(100);
+
+/// Prints the MB that the newest snapshots take alone, and those of the files in them that differ
+/// from the snapshots before.
+const GROWTH: &str = r#"python3 -c '
+import filecmp, glob, itertools, os, pathlib
+taken = changed = 0
+snapshots = sorted(glob.glob(os.environ["MINI_DATA_ROOT"] + "/volumes/_snapshot-*"))
+for _, group in itertools.groupby(snapshots, lambda path: path.split("-before-")[0]):
+    *_, old, new = map(pathlib.Path, group)
+    for path in new.rglob("*"):
+        status, other = path.lstat(), old / path.relative_to(new)
+        taken += status.st_blocks * 512 * (path.is_dir() or status.st_nlink == 1)
+        if path.is_file() and "_data" in path.parts and not (other.exists() and filecmp.cmp(path, other)):
+            changed += status.st_size
+print(taken * 1e-6, changed * 1e-6)'"#;
 
 /// The medians of several releases, and their worst counts.
 struct Timing {
@@ -159,6 +192,89 @@ fn on_nodes(count: usize) -> Vec<Row> {
             None,
             "",
             Below(1.0),
+        ),
+    ]
+}
+
+/// Releases `web` beside empty volumes and beside full ones, which change between the releases.
+fn data_rows() -> Vec<Row> {
+    let mut cluster = Cluster::up_on(Host::start().expect("root"), 1, 0, &[]);
+    let registry = cluster.registry(&["node1"]);
+    registry.push("databases", "1", &version("1"));
+    let host = cluster.host();
+    host.write_file("gallery/compose.yaml", GALLERY.replace("$SERVER", SERVER));
+    host.write_file(
+        "gallery/.env",
+        format!("BASE={BUSYBOX}\nPROGRAMS={}", programs()),
+    );
+    host.write_file(
+        "gallery/Dockerfile",
+        format!("FROM {BUSYBOX}\nCOPY index.html /www/\nCMD exec httpd -f -h /www\n"),
+    );
+
+    let gallery = host.path("gallery").display().to_string();
+    let run = |script: &str| {
+        let mut command = cluster.command("node1", "sh");
+        command.args(["-ec", &format!("cd {gallery}; {script}")]);
+        Running::start(command).wait_for(wait::timeout() * 10).ok()
+    };
+    run(
+        "[ $(stat -f -c %T $MINI_DATA_ROOT) = ext2/ext3 ] || { echo 'this row needs ext4' >&2; false; }",
+    );
+    let release = || {
+        let done = run("date +%N >index.html; minictl up -d --wait --build");
+        done.took.as_secs_f64()
+    };
+    let upload = |album: &str| {
+        let fill = "head -c 50000000 /dev/urandom | split -b 500000";
+        run(&format!(
+            "minictl compose exec files sh -ec 'mkdir /uploads/{album}; cd /uploads/{album}; {fill}'"
+        ));
+    };
+
+    release();
+    let mut without_data: Vec<f64> = (0..RELEASES.get()).map(|_| release()).collect();
+
+    run(&format!("minictl compose exec db pgbench -iqs {SCALE}"));
+    (0..ALBUMS.get()).for_each(|album| upload(&album.to_string()));
+    run("minictl compose exec db psql -c checkpoint; sync");
+    let first = release();
+
+    let mut with_data = Vec::new();
+    for round in 0..RELEASES.get() {
+        upload(&format!("new{round}"));
+        run(&format!("minictl compose exec db {}", scattered_updates()));
+        with_data.push(release());
+    }
+    let growth = run(GROWTH).text();
+    let (taken, changed) = growth.split_once(' ').expect("two numbers");
+    let [taken, changed] = [taken, changed].map(|text| text.parse().expect("a number"));
+    run("minictl down -v");
+
+    vec![
+        row(
+            "the first release beside PostgreSQL and uploads, on ext4",
+            1,
+            first,
+            None,
+            "s",
+            Bar::NONE,
+        ),
+        row(
+            "a later one",
+            RELEASES,
+            percentile(&mut with_data, 0.5),
+            Some(("without data", percentile(&mut without_data, 0.5))),
+            "s",
+            Bar::limit(AtMost(1.3)),
+        ),
+        row(
+            "the disk that its snapshot takes",
+            1,
+            taken,
+            Some(("changed files", changed)),
+            "MB",
+            Bar::limit(AtMost(1.1)),
         ),
     ]
 }
