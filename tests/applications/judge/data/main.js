@@ -46,7 +46,8 @@ function select(words) {
   for (const database of databases) {
     for (const kind of kinds) {
       for (const way of ways) {
-        if (kind !== 'project' || !CLUSTER_WAYS.includes(way)) cells.push({ database, kind, way, number: cells.length + 1 });
+        const exists = DATABASES[database].isIn?.({ kind, way }) ?? (kind !== 'project' || !CLUSTER_WAYS.includes(way));
+        if (exists) cells.push({ database, kind, way, number: cells.length + 1 });
       }
     }
   }

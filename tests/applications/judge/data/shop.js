@@ -14,6 +14,12 @@ const DATABASES = {
   alembic: { files: 'postgres.yaml:migration.yaml', variables: { ...ALEMBIC, DATABASE_URL: 'postgresql+psycopg2://postgres@db' } },
   django: { files: 'postgres.yaml:migration.yaml', variables: { FRAMEWORK: 'django', MIGRATE: 'django migrate --settings settings' } },
   mariadb: { files: 'mariadb.yaml:migration.yaml', variables: { ...ALEMBIC, DATABASE_URL: 'mariadb+pymysql://root@db/shop' } },
+  'at-start': {
+    files: 'postgres.yaml:at-start.yaml',
+    variables: { ...ALEMBIC, DATABASE_URL: 'postgresql+psycopg2://postgres@db' },
+    // Only a stack copies a volume that the changed service doesn't name, and only a rollback restarts that service.
+    isIn: ({ kind, way }) => kind !== 'project' && way === 'rollback',
+  },
   redis: { files: 'redis.yaml', variables: { FRAMEWORK: 'redis' } },
 };
 
@@ -37,7 +43,7 @@ class Shop {
     const cache = path.dirname(files.application);
     const volumes = [`${files.databases}/usr:/usr:ro`, `${cache}:${cache}:ro`];
     const services = { app: { volumes }, db: { volumes } };
-    if (cell.database !== 'redis') services.migrate = { volumes };
+    if (DATABASES[cell.database].files.includes('migration.yaml')) services.migrate = { volumes };
     /** What is merged into the compose files. */
     this.additions = { services };
   }
