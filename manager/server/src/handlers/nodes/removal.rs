@@ -51,7 +51,7 @@ pub(super) fn next(
         }
     }
     if !request.allow_duplicate_tasks {
-        match handover(view, node, now()) {
+        match hand_over_tasks(view, node, request.without_volumes) {
             Handover::NotBegun => return Ok(Step::Clear(drain(node))),
             Handover::Moving => return Ok(Step::Wait),
             Handover::Failed(why) => {
@@ -115,7 +115,7 @@ pub(crate) fn depart(
         refusal: departure.refusal(node).filter(|_| !request.force),
         ..DepartReply::default()
     };
-    let changes = match handover(view, node, now()) {
+    let changes = match hand_over_tasks(view, node, request.without_volumes) {
         _ if reply.refusal.is_some() => Vec::new(),
         _ if departure.is_moving => {
             reply.hands_over = true;
@@ -140,6 +140,14 @@ pub(crate) fn depart(
         }
     };
     (changes, reply)
+}
+
+/// A drain would move the volumes too, so a node that is to keep them is not drained.
+fn hand_over_tasks(view: &View, node: &Node, without_volumes: bool) -> Handover {
+    if without_volumes && !orchestrator::data::on_node(view, &node.id).is_empty() {
+        return Handover::Complete;
+    }
+    handover(view, node, now())
 }
 
 fn drain(node: &Node) -> Vec<Change> {
