@@ -21,7 +21,8 @@ use crate::stability;
 const REPORTED_FOR: Duration = Duration::from_mins(2);
 /// How long a move waits for the first answer of the task that it replaces.
 const BASELINE_WAIT: Duration = Duration::from_secs(5);
-/// How long the move of a volume lets its sites be probed before it stops them.
+/// How long the leader may need to notice a move and to begin its probes. No task of a site is
+/// stopped for a move earlier, however short its `monitor` is.
 pub(crate) const PROBING_TIME: Duration = Duration::from_secs(2);
 
 /// Returns the task that this one replaces, if that has worked and was moved by a plan.
@@ -58,7 +59,13 @@ pub(crate) fn failure<'a>(view: &View, task: &'a Task, now: Timestamp) -> Option
 
 /// Whether a task has yet to show that it works after its move.
 pub(crate) fn is_unproven(view: &View, task: &Task, now: Timestamp) -> bool {
-    task.expected_page.is_some() || failure(view, task, now).is_some()
+    let may_be_unseen = now < task.meta.created_at + PROBING_TIME
+        && view
+            .services()
+            .get(&task.service_id)
+            .is_some_and(|service| is_judged(service))
+        && predecessor(view, task).is_some();
+    may_be_unseen || task.expected_page.is_some() || failure(view, task, now).is_some()
 }
 
 /// Returns the front page that a service's tasks have to match after their moves, if any.
@@ -99,6 +106,7 @@ fn arrivals(view: &View, now: Timestamp) -> impl Iterator<Item = (&Service, &Tas
     let is_young = move |service: &Service, task: &Task| {
         let monitor = rollout::monitor_period(&service.spec.update_config());
         match task.status.state() {
+            TaskState::Running if now < task.meta.created_at + PROBING_TIME => true,
             TaskState::Running => !stability::time_until_lasted(task, monitor, now).is_zero(),
             state => state >= TaskState::Assigned,
         }

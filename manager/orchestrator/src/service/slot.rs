@@ -23,7 +23,6 @@ use super::slots::{
 };
 use crate::moves;
 use crate::restart::{self, RestartDecision};
-use crate::rollout::DEFAULT_MONITOR;
 use crate::{data, pod, shutdown};
 
 /// Why tasks of a node that is leaving the cluster stop.
@@ -428,7 +427,7 @@ fn move_lasts_at(
     }
 
     if moves::is_unproven(draft.view, newest, draft.now) {
-        return Some(draft.now + DEFAULT_MONITOR);
+        return Some(draft.now + moves::PROBING_TIME);
     }
     rules.lasts_at(newest)
 }
