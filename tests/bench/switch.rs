@@ -226,7 +226,7 @@ fn data_rows() -> Vec<Row> {
         done.took.as_secs_f64()
     };
     let upload = |album: &str| {
-        let fill = "head -c 50000000 /dev/urandom | split -b 500000";
+        let fill = "n=0; while [ $((n += 1)) -le 100 ]; do head -c 500000 /dev/urandom >$n; done";
         run(&format!(
             "minictl compose exec files sh -ec 'mkdir /uploads/{album}; cd /uploads/{album}; {fill}'"
         ));
