@@ -99,12 +99,12 @@ const TIMELINE: &str = r#"
     prints 'deployment 2 of shop began' story
     eventually prints 'web was switched off' story; prints 'web was switched on' story
 
-    code 1 env V='3; exit 5' minictl up -d --wait
+    code 3 env V='3; exit 5' minictl up -d --wait
     prints 'deployment 3 of shop began' story; prints 'result: ' story
     eventually prints 'web exited with code 5' story
 
     echo 'services: {web: {healthcheck: {test: exit 1, interval: 100ms, retries: 1}}}' >../sick.yaml
-    code 1 minictl compose -f compose.yaml -f ../sick.yaml up -d --wait
+    code 3 minictl compose -f compose.yaml -f ../sick.yaml up -d --wait
     eventually prints 'web became unhealthy' story
     refuses 'did you mean `web`' minictl stats --since 1h wep
 "#;
