@@ -81,7 +81,7 @@ impl Linker {
     }
 
     fn file(&mut self, from: &File, to: &File, entry: Entry, length: u64) -> io::Result<()> {
-        // A file that somebody has edited in the earlier copy must not spoil all later ones.
+        // Skip a file that was edited in the earlier copy, or later copies would inherit the edit.
         let status = pin(from, &entry.name)?.map(|pinned| pinned.metadata());
         let is_intact = status.transpose()?.is_some_and(|status| {
             let known = &entry.attributes;

@@ -348,7 +348,7 @@ pub enum Refusal {
     NoSnapshots(u64),
     /// Only a part of the application's data has a snapshot.
     #[error(
-        "the data can't go back as a whole, because there is no snapshot of {}; to return the rest anyway, use `{command} --with-data --partial`",
+        "the rollback can't restore all data, because there is no snapshot of {}; to restore the rest anyway, use `{command} --with-data --partial`",
         .data.join(", ")
     )]
     Partial {
