@@ -119,7 +119,8 @@ pub struct TlsSecrets {
 
 /// Nodes get the certificates of a service again whenever one of its tasks changes.
 const MAX_AUTOMATIC_NAMES: usize = 100;
-const DEFAULT_RETRIES: u32 = 3;
+/// A request may be the reason why its task has died, and then each retry takes down another one.
+const DEFAULT_RETRIES: u32 = 1;
 const MAX_RETRIES: u32 = 10;
 const DEFAULT_TIMEOUT_MS: u64 = 60_000;
 const MAX_TIMEOUT_MS: u64 = 24 * 60 * 60 * 1000;

@@ -145,9 +145,9 @@ async fn only_idempotent_requests_are_retried() {
         )
     };
     for method in ["GET", "OPTIONS", "DELETE", "PUT", "TRACE"] {
-        check(with_body(method, 0), 502, 4).await;
+        check(with_body(method, 0), 502, 2).await;
     }
-    check(with_body("PUT", 64 << 10), 502, 4).await;
+    check(with_body("PUT", 64 << 10), 502, 2).await;
     check(with_body("PUT", (64 << 10) + 1), 502, 1).await;
     check(with_body("POST", 0), 502, 1).await;
     check(with_body("POST", 5), 502, 1).await;

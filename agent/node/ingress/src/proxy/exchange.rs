@@ -222,7 +222,7 @@ pub(super) async fn deliver(
         }
 
         let claim = record.claim.as_ref();
-        let only_fresh = !is_repeatable || upload.is_some();
+        let only_fresh = !(is_repeatable && may_repeat) || upload.is_some();
         let Ok((mut sender, used)) =
             upstream::open(backend, thread, target, claim, only_fresh).await
         else {
