@@ -1,7 +1,7 @@
 //! Decides whether a working node may leave the cluster: its tasks move as in a drain, and their
 //! successors have to last first. A removal can't be undone, and a drain can.
 //!
-//! Only tasks that have worked count. One that no other node can run doesn't hold its node.
+//! Only tasks that have worked count.
 
 use std::time::Duration;
 
@@ -123,9 +123,20 @@ fn of_task(view: &View, node: &Node, service: &Service, task: &Task, now: Timest
     }
 
     let since = wanted.map_or(node.meta.updated_at, |other| other.meta.created_at);
-    match wanted.filter(|other| !other.node_id.is_empty()) {
-        None if now < since + PLACEMENT_TIME => Handover::Moving,
-        None => Handover::Complete,
+    let is_overdue = now >= since + PLACEMENT_TIME;
+    match wanted {
+        // It doesn't move, because its data stays. The callers name such data.
+        None if is_overdue => Handover::Complete,
+        None => Handover::Moving,
+        Some(other)
+            if other.node_id.is_empty() && is_overdue && !other.status.message.is_empty() =>
+        {
+            let name = task.name(&service.spec.name);
+            Handover::Failed(format!(
+                "no other node can run {name} ({})",
+                other.status.message
+            ))
+        }
         Some(other) if other.status.state() < TaskState::Running && now > since + START_TIMEOUT => {
             failed(other, "it has not started")
         }

@@ -20,8 +20,8 @@ const MESSAGE_DELAY: Duration = Duration::from_secs(2);
 
 /// Remove nodes from the cluster
 ///
-/// A node that is up is drained first, and stays if a task fails on its new node. Tasks that no
-/// other node can run are stopped. Its certificates are revoked.
+/// A node that is up is drained first. It stays if a task finds no other node, or fails there. The
+/// certificates of a removed node are revoked.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -46,24 +46,32 @@ fn a_drained_node_is_left_when_others_have_taken_over() {
 }
 
 #[test]
-fn a_node_may_leave_when_its_successors_have_lasted_or_there_can_be_none() {
-    for nodes in [1, 2] {
-        let mut world = World::new(nodes);
-        world.up(web("v1", 2));
-        world.run();
-        world.pass(DEFAULT_MONITOR);
-        let verdict = |world: &World| {
-            let node = world.state.nodes().get("n1").unwrap();
-            handover(&world.state, node, world.now)
-        };
-        assert_eq!(verdict(&world), Handover::NotBegun);
+fn a_node_may_leave_when_its_successors_have_a_node_and_have_lasted() {
+    let mut world = World::new(1);
+    world.up(web("v1", 1));
+    world.run();
+    world.pass(DEFAULT_MONITOR);
+    let verdict = |world: &World| {
+        let node = world.state.nodes().get("n1").unwrap();
+        handover(&world.state, node, world.now)
+    };
+    assert_eq!(verdict(&world), Handover::NotBegun);
 
-        world.available("n1", Availability::Drain);
-        world.run();
-        assert_eq!(verdict(&world), Handover::Moving);
-        world.pass(DEFAULT_MONITOR);
-        assert_eq!(verdict(&world), Handover::Complete);
-    }
+    world.available("n1", Availability::Drain);
+    world.run();
+    assert_eq!(verdict(&world), Handover::Moving);
+    world.pass(DEFAULT_MONITOR);
+    let found = verdict(&world);
+    assert!(
+        matches!(&found, Handover::Failed(why) if why.starts_with("no other node can run web.1")),
+        "{found:?}"
+    );
+
+    world.join("n2");
+    world.run();
+    assert_eq!(verdict(&world), Handover::Moving);
+    world.pass(DEFAULT_MONITOR);
+    assert_eq!(verdict(&world), Handover::Complete);
 }
 
 #[test]
