@@ -165,7 +165,7 @@ impl Runner<'_> {
             let copy = copies.find_snapshot(&snapshot.volume_id, &snapshot.name)?;
             let copy = copy.ok_or_else(|| Refusal::Gone(snapshot.clone()))?;
             if copy.place != Place::Live {
-                copies.verify_copies(std::slice::from_ref(volume), &copy.place)?;
+                copies.prepare_return(std::slice::from_ref(volume), &copy.place)?;
             }
         }
         Ok(())

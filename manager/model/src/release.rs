@@ -40,6 +40,10 @@ pub struct Release {
     /// Set once it has failed.
     #[prost(message, optional, tag = "10")]
     pub failure: Option<ReleaseFailure>,
+    /// Whether it stays in [`Phase::Prepare`] while the nodes check the snapshots of a rollback.
+    /// The services only stop if all of them can be restored.
+    #[prost(bool, tag = "11")]
+    pub checks_snapshots: bool,
 }
 
 /// The phases of a release. It passes them in order, except that it can fail in any of them.

@@ -132,6 +132,18 @@ impl Deployment {
         self.outcome() == DeploymentOutcome::Pending
     }
 
+    /// Whether it is a rollback that is checking or restoring snapshots.
+    pub fn is_returning_data(&self) -> bool {
+        let release = self.release.as_ref();
+        !self.restores.is_empty() && release.is_some_and(|release| release.failure.is_none())
+    }
+
+    /// Whether it is a rollback that is restoring snapshots, for which its services are stopped.
+    pub fn is_replacing_volumes(&self) -> bool {
+        let release = self.release.as_ref();
+        self.is_returning_data() && release.is_some_and(|release| !release.checks_snapshots)
+    }
+
     /// Whether a rollback may choose it.
     pub fn has_worked(&self) -> bool {
         self.outcome() == DeploymentOutcome::Succeeded || self.recovered

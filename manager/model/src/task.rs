@@ -182,6 +182,9 @@ pub struct TaskStatus {
     /// milliseconds; 0 if it never was. Its node repeats this report while the work goes on.
     #[prost(uint64, tag = "15")]
     pub busy_for_ms: u64,
+    /// Whether it may have changed data while its port was not open yet, as a migration does.
+    #[prost(bool, tag = "16")]
+    pub may_have_changed_data: bool,
     /// Whether its node has frozen its processes.
     #[prost(bool, tag = "90")]
     pub paused: bool,

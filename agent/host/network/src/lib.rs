@@ -86,6 +86,8 @@ pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
 pub use services::{Replica, Role, ServiceUpdate};
 pub use sock_diag::accepted_connections;
-pub use sockets::{count_connections, has_connection, listeners, listening_ports};
+pub use sockets::{
+    count_connections, has_connection, has_ever_connected, listeners, listening_ports,
+};
 pub use spec::subnet::Subnet;
 pub use switch::{CableEnds, Switch, SwitchPort};

@@ -45,6 +45,21 @@ pub fn has_connection(pid: i32) -> bool {
     sockets.any(|socket| socket.state == ESTABLISHED && !is_loopback(&socket.local))
 }
 
+/// Whether a TCP connection from the network namespace of a process has ever been accepted, by the
+/// counters of RFC 4022; `None` if they can't be read.
+pub fn has_ever_connected(pid: i32) -> Option<bool> {
+    let text = fs::read_to_string(format!("/proc/{pid}/net/snmp")).ok()?;
+    let mut lines = text.lines().filter(|line| line.starts_with("Tcp:"));
+    let (names, values) = (lines.next()?, lines.next()?);
+    let counter = |wanted: &str| {
+        let mut counters = names.split(' ').zip(values.split(' '));
+        let (_, value) = counters.find(|(name, _)| *name == wanted)?;
+        value.parse::<u64>().ok()
+    };
+
+    Some(counter("ActiveOpens")? > counter("AttemptFails")?)
+}
+
 /// Returns the sockets in the network namespace of the calling thread.
 pub(crate) fn of_this_thread(protocol: Protocol) -> Vec<Socket> {
     read_tables("thread-self", protocol).unwrap_or_default()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest, PrepareReleaseRequest};
 use client::Client;
@@ -436,11 +436,12 @@ fn running(client: &Client, stack: &str) -> Result<Vec<ServiceSpec>, Failure> {
     }
 }
 
-/// Deploys a stack, or plans the deployment.
+/// Deploys a stack, or plans the deployment. It waits up to `limit` for the one before.
 pub(super) fn deploy(
     client: &Client,
     spec: StackSpec,
     plan: bool,
+    limit: Option<Duration>,
 ) -> Result<DeployStackReply, Failure> {
     let request = DeployStackRequest {
         spec: Some(spec),
@@ -448,11 +449,13 @@ pub(super) fn deploy(
         adoption: None,
     };
 
-    // The managers refuse it while visitors try the deployment before, whose result is near.
+    // The managers refuse it while visitors try the deployment before, or its migration runs.
+    let began = Instant::now();
+    let has_time = || limit.is_none_or(|limit| began.elapsed() < limit);
     let mut has_told = false;
     let reply = loop {
         match client.deploy_stack(request.clone()) {
-            Err(error) if error.is(Code::Aborted) => {
+            Err(error) if error.is(Code::Aborted) && has_time() => {
                 if !std::mem::replace(&mut has_told, true) {
                     console::print_stderr(&format!("waiting: {error}\n"));
                 }

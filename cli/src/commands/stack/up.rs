@@ -88,7 +88,7 @@ pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
 
 /// Prints what a deployment would change. The exit code says whether there is anything.
 pub(crate) fn show_plan(client: &Client, spec: StackSpec) -> Outcome {
-    let reply = deploy(client, spec, true)?;
+    let reply = deploy(client, spec, true, None)?;
     print(&text(&reply))?;
     Ok(exit_code(&reply.changes))
 }
@@ -111,7 +111,7 @@ pub(crate) fn deploy_and_wait(
         .collect();
     let began = Instant::now();
     let before = is_watched.then(|| requests::count(client, &name)).flatten();
-    let reply = deploy(client, spec, false)?;
+    let reply = deploy(client, spec, false, wait.wait_timeout)?;
     // A pull counts for one deployment, so that `up` doesn't repeat an update that was rolled back.
     if let Some(host) = invocation.this_host.filter(|_| invocation.is_local()) {
         host.settle_pulls(&name, &services, invocation)?;
@@ -180,7 +180,7 @@ pub(crate) fn follow(
 #[cfg(target_os = "linux")]
 pub(crate) fn deploy_quietly(client: &Client, spec: StackSpec) -> Outcome {
     let name = spec.name.clone();
-    let reply = deploy(client, spec, false)?;
+    let reply = deploy(client, spec, false, None)?;
     let options = WaitOptions {
         limit: None,
         quiet: true,
@@ -242,7 +242,9 @@ fn advise_on_data(own: &Deployment, history: &[Deployment]) {
         .or_else(|| release::reverted_to(&services, &good))
         .or(good.first().map(|last| last.number));
 
-    if let Some(target) = history.iter().find(|known| Some(known.number) == number) {
+    // A rollback that has failed to restore the data is not advised to do just that.
+    let target = history.iter().find(|known| Some(known.number) == number);
+    if let Some(target) = target.filter(|_| own.restores.is_empty()) {
         let command = format!("minictl stack rollback {stack} --to {}", target.number);
         if let Some(advice) = release::advice(target.number, &target.snapshots, &command) {
             console::warn(&advice);

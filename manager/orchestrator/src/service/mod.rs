@@ -197,7 +197,7 @@ fn reconcile_slots<'a>(
 /// Plans for a service that starts no task because of a rollback. Returns whether that is so.
 fn yields_to_rollback<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) -> bool {
     let service = &draft.service;
-    if crate::stack::returning_data(draft.view, &service.stack_id).is_some() {
+    if crate::stack::is_replacing_volumes(draft.view, &service.stack_id) {
         releases::rest(draft, slots);
     } else if is_skipped(service) {
         // Its dependents still rely on it to wait for the database.

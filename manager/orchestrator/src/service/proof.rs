@@ -83,11 +83,7 @@ pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots
         {
             continue;
         }
-        // A program may migrate the data of its application before it listens.
-        let timeout = match draft.service.release.taken {
-            Some(_) => trial::slow_start_timeout(&draft.service.spec),
-            None => trial::start_timeout(&draft.service.spec),
-        };
+        let timeout = time_to_listen(draft.view, &draft.service, task);
         // Each report of a busy task begins the wait anew, unless its service has set a limit.
         let mut due_at = task.meta.updated_at + timeout;
         if draft.service.spec.gate.timeout_ms > 0 {
@@ -102,13 +98,26 @@ pub(super) fn limit_waits_for_ports<'a>(draft: &mut Draft<'a, '_>, slots: &Slots
             && unfinished(&draft.service).is_some_and(|update| update.to == task.revision);
         match &mut draft.service.rollout {
             Some(rollout) if is_release => {
-                let fault = &task.status.message;
+                let fault = task.status.message.trim_end_matches(" yet");
                 rollout.regression = format!(
                     "a new task is {fault} after {timeout:?}; {LISTEN_ADVICE}; {SLOW_START_ADVICE}"
                 );
             }
             _ => give_up_on_port(draft, task),
         }
+    }
+}
+
+/// Returns how long an idle task may take to listen. After a snapshot, it may be migrating. Then it
+/// gets more time if stopping it could leave that half done, or if waiting costs no downtime.
+fn time_to_listen(view: &View, service: &Service, task: &Task) -> Duration {
+    let mut tasks = view.tasks_of(&service.id);
+    let is_served = tasks.any(|other| serves(view, other));
+
+    if service.release.taken.is_some() && (task.status.may_have_changed_data || is_served) {
+        trial::slow_start_timeout(&service.spec)
+    } else {
+        trial::start_timeout(&service.spec)
     }
 }
 

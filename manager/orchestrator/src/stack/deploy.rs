@@ -212,22 +212,26 @@ pub(super) fn run(
         members::check_not_watching(newest)?;
     }
 
-    let returns_data = matches!(origin, Origin::Kept { restores, .. } if !restores.is_empty());
-    let release =
-        if known.is_none() || returns_data || outcome::has_never_worked(view, &draft.stack_id, now)
-        {
-            members::without_members(&spec, known.is_none(), now)
-        } else {
-            members::plan(&members::Request {
-                before: view,
-                after: &after(view, &draft.changes),
-                stack_id: &draft.stack_id,
-                spec: &spec,
-                gone: &gone,
-                interrupted: newest.and_then(|newest| newest.release.as_ref()),
-                now,
-            })
-        };
+    let request = members::Request {
+        before: view,
+        after: &after(view, &draft.changes),
+        stack_id: &draft.stack_id,
+        spec: &spec,
+        gone: &gone,
+        interrupted: newest.and_then(|newest| newest.release.as_ref()),
+        returns_data: matches!(origin, Origin::Kept { restores, .. } if !restores.is_empty()),
+        now,
+    };
+    members::check_stops_no_migration(&request)?;
+
+    let release = if known.is_none() || outcome::has_never_worked(view, &draft.stack_id, now) {
+        members::without_members(&spec, known.is_none(), now)
+    } else {
+        members::plan(&request)
+    };
+    draft
+        .warnings
+        .extend(members::unproven_behind_sites(&request, &release));
     if release.members.is_empty() {
         draft.changes.extend(removals);
     }

@@ -1,5 +1,25 @@
 //! Why a stack cannot be deployed.
 
+/// A job that is not stopped for a release, because it may be migrating data.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "job {job} of stack {stack} is still running; if it hangs, stop it with `minictl compose -p {stack} stop {job}`"
+)]
+pub struct RunningJob {
+    stack: String,
+    /// The name of the job in its file.
+    job: String,
+}
+
+impl RunningJob {
+    pub(super) fn new(stack: &str, full_name: &str) -> RunningJob {
+        RunningJob {
+            stack: stack.to_owned(),
+            job: model::short_name(stack, full_name).to_owned(),
+        }
+    }
+}
+
 /// Why a stack cannot be deployed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StackError {
@@ -16,6 +36,9 @@ pub enum StackError {
         /// The number of the deployment.
         number: u64,
     },
+    /// The deployment would stop a job that other services wait for.
+    #[error("the deployment can't begin yet, because {0}")]
+    Migrating(RunningJob),
     /// The stack has no name that can be one.
     #[error(
         "`{0}` is not a valid stack name: use letters, digits, `-` and `_`, and begin with a letter or a digit"

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use model::{Deployment, Service, ServiceSpec, Stack};
+use model::{Deployment, DeploymentOutcome, Service, ServiceSpec, Stack};
 use store::View;
 
+use super::records;
 use crate::service;
 
 /// What a deployment has changed in the services of the one before, one line each:
@@ -55,6 +56,22 @@ pub fn running(view: &View, stack: &Stack) -> Option<u64> {
     };
     let running = view.deployments_of(&stack.id).filter(runs);
     running.map(|deployment| deployment.number).max()
+}
+
+/// Returns the deployment that has worked last, if the stack's last release was undone but has
+/// left its new image on this service.
+pub fn before_kept_image<'a>(view: &'a View, service: &Service) -> Option<&'a Deployment> {
+    let failed = records::newest(view, &service.stack_id)?;
+    let good = records::last_good(view, &service.stack_id)?;
+    let has_image_of = |deployment: &Deployment| {
+        deployment.spec.services.iter().any(|requested| {
+            requested.name == service.spec.name
+                && requested.task.container.image == service.spec.task.container.image
+        })
+    };
+
+    let is_undone = failed.outcome() == DeploymentOutcome::RolledBack;
+    (is_undone && has_image_of(failed) && !has_image_of(good)).then_some(good)
 }
 
 /// The service that a deployment names.

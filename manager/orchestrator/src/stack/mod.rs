@@ -42,16 +42,16 @@ mod tests;
 mod validate;
 mod waves;
 
-pub use error::StackError;
-pub use history::{changes, running, summary};
+pub use error::{RunningJob, StackError};
+pub use history::{before_kept_image, changes, running, summary};
 pub use images::{NewImage, update_images};
 pub use implicit::join;
 pub use lifecycle::{Operation, OperationError, operate};
 pub(crate) use objects::files_of;
 pub(crate) use outcome::abandon;
 pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
-pub(crate) use records::{edit_snapshots, returning_data, rollback_command};
-pub use records::{fallback, rollback_target};
+pub(crate) use records::{edit_snapshots, is_replacing_volumes};
+pub use records::{fallback, rollback_command, rollback_target};
 pub use release::{MemoryUse, Observations, Releases, fit_into, probed_sites, releasing};
 pub use secrets::{Contents, name_secrets};
 pub use selection::keep_existing;
@@ -146,7 +146,7 @@ pub fn roll_back_with_data(
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
     // A command that is repeated after an interruption waits for the same deployment.
-    if let Some(running) = returning_data(view, &stack.id)
+    if let Some(running) = records::returning_data(view, &stack.id)
         && (to.is_none() || to == running.rollback_to)
     {
         return Ok(DeploymentPlan {

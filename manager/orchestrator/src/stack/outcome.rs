@@ -44,6 +44,11 @@ impl Ending {
         self.reasons.push(reason);
     }
 
+    /// Adds something that has not gone back, without changing the outcome.
+    pub(super) fn add_note(&mut self, note: String) {
+        self.reasons.push(note);
+    }
+
     pub(super) fn record_in(self, deployment: &Deployment) -> Deployment {
         let reasons = self.reasons.join("; ");
         let ending = self.outcome.failure_word();

@@ -16,6 +16,14 @@ pub(super) fn newest<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deploymen
         .map(|deployment| &**deployment)
 }
 
+/// Returns the newest deployment of a stack that has worked.
+pub(super) fn last_good<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deployment> {
+    view.deployments_of(stack_id)
+        .map(AsRef::as_ref)
+        .filter(|deployment| deployment.has_worked())
+        .max_by_key(|deployment| deployment.number)
+}
+
 /// Returns the deployment that `stack rollback` restores: the last one before the newest that
 /// worked. A rollback that is repeated keeps its target.
 pub fn rollback_target<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
@@ -37,16 +45,21 @@ pub fn fallback<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
 }
 
 /// Returns the command that rolls back to a deployment.
-pub(crate) fn rollback_command(target: &Deployment) -> String {
+pub fn rollback_command(target: &Deployment) -> String {
     format!(
         "minictl stack rollback {} --to {}",
         target.spec.name, target.number
     )
 }
 
-/// Returns the rollback that is returning the data of a stack now.
+/// Returns the rollback that is checking or restoring the snapshots of a stack now.
 pub(crate) fn returning_data<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deployment> {
-    newest(view, stack_id).filter(|newest| newest.is_pending() && !newest.restores.is_empty())
+    newest(view, stack_id).filter(|newest| newest.is_returning_data())
+}
+
+/// Whether the services of a stack have to be stopped, because a rollback replaces their volumes.
+pub(crate) fn is_replacing_volumes(view: &View, stack_id: &str) -> bool {
+    newest(view, stack_id).is_some_and(Deployment::is_replacing_volumes)
 }
 
 /// Edits the snapshots that the deployments of a stack name, up to the one with the number `last`.

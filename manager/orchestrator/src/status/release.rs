@@ -6,11 +6,11 @@ use store::View;
 
 use super::ServiceStatus;
 use crate::service::releases::snapshot_error;
-use crate::stack::{returning_data, rollback_command};
+use crate::stack::{is_replacing_volumes, rollback_command};
 
 pub(super) fn explain(view: &View, service: &Service, status: &mut ServiceStatus) {
     let release = &service.release;
-    if returning_data(view, &service.stack_id).is_some() {
+    if is_replacing_volumes(view, &service.stack_id) {
         status.converged = false;
         status.reasons = vec![Progress.with("stopped while the data goes back")];
     } else if let Some(error) = snapshot_error(service) {

@@ -75,6 +75,6 @@ pub use provenance::ahead_of_code;
 pub use recovery::{DataWithoutBackups, inherit, recover, unreported};
 pub use report::report;
 pub use request::{VolumeRequestError, backup_access, begin, create};
-pub(crate) use rollback::{data_without_snapshot, planned_restores};
+pub(crate) use rollback::{SnapshotCheck, check_restores, data_without_snapshot, planned_restores};
 pub(crate) use standby::{Standby, standbys};
 pub use status::{VolumeStatus, node_problems, periodic_jobs, service_problems, status};

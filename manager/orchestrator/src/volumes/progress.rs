@@ -17,7 +17,7 @@ use super::group::{Group, has_broken_disk, is_up};
 use super::newest::{has_unknown_volume, highest_generation, is_lost};
 use super::policy::Policies;
 use super::request::{VolumeRequestError, split_warning};
-use super::{provenance, recovery};
+use super::{provenance, recovery, rollback};
 use crate::service::slots::{
     NodeCondition, is_runnable, may_live, node_condition, node_name, serves,
 };
@@ -60,29 +60,6 @@ pub fn cancel(
     step.cause = Cause::Cancelled;
     step.fail(&StepError::Cancelled);
     Ok(step.changes())
-}
-
-/// Whether all restores of a rollback are ready to replace their volumes, as any other restore is.
-///
-/// # Errors
-/// The rollback has been given up.
-fn others_are_prepared(view: &View, operation: &VolumeOperation) -> Result<bool, StepError> {
-    let Some(id) = &operation.request.release else {
-        return Ok(true);
-    };
-    let deployment = view.deployments().get(id);
-    let deployment = deployment.filter(|deployment| deployment.release.is_some());
-    let restores = &deployment.ok_or(StepError::Cancelled)?.restores;
-
-    Ok(restores.iter().all(|snapshot| {
-        view.operations().iter().any(|other| {
-            other.request.release.as_ref() == Some(id)
-                && other.volume_ids.contains(&snapshot.volume_id)
-                && (other.phase() > Prepare || other.report.done)
-                && other.error.is_empty()
-                && other.report.error.is_empty()
-        })
-    }))
 }
 
 /// Whether the volumes of a node should be elsewhere.
@@ -152,7 +129,7 @@ impl<'a> Step<'a> {
             }
             Prepare | Finish if !kind.relocates() => self.end(),
             Prepare if kind == Move => self.enter(Copy),
-            Prepare if kind == Restore && !others_are_prepared(view, known)? => {}
+            Prepare if kind == Restore && !rollback::may_replace(view, known, self.now)? => {}
             // The files stay as they are, so nothing has to wait for the tasks to stop.
             Prepare if known.keeps_volumes() => {
                 self.stop()?;

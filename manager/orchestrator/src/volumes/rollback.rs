@@ -1,12 +1,13 @@
 //! Returns the volumes of a stack to their snapshots, for `rollback --with-data`.
 //!
-//! The deployment lists the snapshots that are left, and all services of its stack rest until there
-//! are none. Each restore is an ordinary operation, so a new leader goes on with it. None replaces
-//! its volumes before all nodes have checked their snapshots. A volume that has moved since returns
-//! to the node that has its snapshot.
+//! The deployment lists the snapshots that are left. The nodes check all of them while the services
+//! still run, so a damaged one changes nothing. Then the services rest until none is left.
+//!
+//! Each restore is an ordinary operation, so a new leader goes on with it. A volume that has moved
+//! since returns to the node that has its snapshot.
 
 use model::OperationKind::Restore;
-use model::OperationPhase::Activate;
+use model::OperationPhase::{Activate, Prepare};
 use model::{Deployment, ReleaseSnapshot, Volume, VolumeOperation};
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, BEFORE_RESTORE, snapshot_name};
@@ -15,7 +16,7 @@ use store::{Change, View};
 use super::application::{foreign_writer, uncovered};
 use super::before_release::new_operation;
 use super::group::{Group, is_up};
-use super::obstacle::Obstacle;
+use super::obstacle::{Obstacle, StepError};
 use super::request::create;
 use super::restore::place;
 use crate::plan::Ids;
@@ -136,6 +137,66 @@ fn check(
     place(view, &group, volume, &operation.request).map(drop)
 }
 
+/// How far the nodes are with checking the snapshots of a rollback.
+pub(crate) enum SnapshotCheck {
+    /// Some have not been checked yet.
+    Running,
+    /// One can't be restored, for this reason.
+    Failed(String),
+    /// All can be restored.
+    Passed,
+}
+
+/// Judges the snapshots that a rollback has yet to restore.
+pub(crate) fn check_restores(view: &View, rollback: &Deployment, now: Timestamp) -> SnapshotCheck {
+    let mut result = SnapshotCheck::Passed;
+    for snapshot in &rollback.restores {
+        let Some(operation) = operation_of(view, rollback, snapshot) else {
+            let planned =
+                operation_for(view, &rollback.spec.name, snapshot, &rollback.restores, now);
+            if let Err(refusal) = planned {
+                return SnapshotCheck::Failed(refusal.to_string());
+            }
+            result = SnapshotCheck::Running;
+            continue;
+        };
+
+        if !operation.error.is_empty() {
+            let volume = &operation.request.volume;
+            let why = &operation.error;
+            return SnapshotCheck::Failed(format!("volume {volume} can't be restored: {why}"));
+        }
+        let is_checked = operation.phase() > Prepare || operation.report.done;
+        if !is_checked || !operation.report.error.is_empty() {
+            result = SnapshotCheck::Running;
+        }
+    }
+    result
+}
+
+/// Whether a restore may go on to replace its volumes. One that belongs to a rollback waits until
+/// all snapshots have been checked, and all services have stopped.
+///
+/// # Errors
+/// The rollback has been given up.
+pub(super) fn may_replace(
+    view: &View,
+    operation: &VolumeOperation,
+    now: Timestamp,
+) -> Result<bool, StepError> {
+    let Some(id) = &operation.request.release else {
+        return Ok(true);
+    };
+    let rollback = view.deployments().get(id);
+    let rollback = rollback
+        .filter(|rollback| rollback.is_returning_data())
+        .ok_or(StepError::Cancelled)?;
+
+    Ok(rollback.is_replacing_volumes()
+        && is_at_rest(view, &rollback.stack_id)
+        && matches!(check_restores(view, rollback, now), SnapshotCheck::Passed))
+}
+
 /// Returns the next step of a deployment that returns data; `None` if it has to wait.
 pub(super) fn step(
     view: &View,
@@ -143,51 +204,34 @@ pub(super) fn step(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Option<Vec<Change>> {
-    if deployment.restores.is_empty() {
+    if !deployment.is_returning_data() {
         return None;
     }
-    let fail = |why: String| {
-        let why = format!("{why}{}", already_restored(view, deployment));
-        Some(vec![Change::update(stack::abandon(deployment, why))])
-    };
+    let restores = &deployment.restores;
+    let begun = |snapshot| operation_of(view, deployment, snapshot);
 
     // A restore that has succeeded is recorded before the failure of another one.
-    let begun = |snapshot| operation_of(view, deployment, snapshot);
-    let ended = deployment
-        .restores
-        .iter()
-        .filter_map(begun)
-        .filter(|one| one.has_ended());
-    if let Some(operation) = ended.min_by_key(|one| !one.error.is_empty()) {
-        let mut others = deployment.restores.iter().filter_map(begun);
-        return if operation.error.is_empty() {
-            Some(conclude(view, deployment, operation))
-        } else if others.any(|other| !other.has_ended() && other.phase() >= Activate) {
-            None
-        } else {
-            let volume = &operation.request.volume;
-            fail(format!(
-                "the restore of volume {volume} has failed: {}",
-                operation.error
-            ))
-        };
+    let has_succeeded = |one: &&VolumeOperation| one.has_ended() && one.error.is_empty();
+    if let Some(operation) = restores.iter().filter_map(begun).find(has_succeeded) {
+        return Some(conclude(view, deployment, operation));
     }
 
-    let next = deployment
-        .restores
-        .iter()
-        .find(|snapshot| begun(snapshot).is_none())?;
-    if !is_at_rest(view, &deployment.stack_id) {
-        return None;
-    }
-    match operation_for(view, &deployment.spec.name, next, &deployment.restores, now) {
-        Ok(mut operation) => {
-            operation.id = ids();
-            operation.request.release = Some(deployment.id.clone());
-            Some(create(view, operation))
+    if let SnapshotCheck::Failed(why) = check_restores(view, deployment, now) {
+        let mut operations = restores.iter().filter_map(begun);
+        let is_busy = operations.any(|other| !other.has_ended() && other.phase() >= Activate);
+        // As long as the services run, the release undoes the rollback.
+        if is_busy || !deployment.is_replacing_volumes() {
+            return None;
         }
-        Err(refusal) => fail(refusal.to_string()),
+        let why = format!("{why}{}", already_restored(view, deployment));
+        return Some(vec![Change::update(stack::abandon(deployment, why))]);
     }
+
+    let next = restores.iter().find(|snapshot| begun(snapshot).is_none())?;
+    let mut operation = operation_for(view, &deployment.spec.name, next, restores, now).ok()?;
+    operation.id = ids();
+    operation.request.release = Some(deployment.id.clone());
+    Some(create(view, operation))
 }
 
 fn operation_of<'a>(

@@ -79,7 +79,13 @@ pub(crate) async fn deploy(
             None => stack::deploy(view, &spec, "stack up", now(), ids),
         };
         let mut plan = planned.map_err(|error| match error {
-            StackError::Watching { .. } => Status::aborted(error.to_string()),
+            // The client repeats the request, so a plan is refused instead of hanging.
+            StackError::Migrating(_) if request.plan => {
+                Status::failed_precondition(error.to_string())
+            }
+            StackError::Watching { .. } | StackError::Migrating(_) => {
+                Status::aborted(error.to_string())
+            }
             _ => Status::invalid_argument(error.to_string()),
         })?;
         // The plans of a deploy key cost nothing, so they must not confirm a guess.
@@ -213,7 +219,7 @@ pub(crate) async fn update_images(
         let known = find(view.stacks(), &request.stack)?;
         let planned = stack::update_images(view, known, &images, now(), &mut identity::new_id);
         planned.map_err(|error| match error {
-            StackError::Busy(_) | StackError::NoUpdates { .. } => {
+            StackError::Busy(_) | StackError::Migrating(_) | StackError::NoUpdates { .. } => {
                 Status::aborted(error.to_string())
             }
             _ => Status::failed_precondition(error.to_string()),

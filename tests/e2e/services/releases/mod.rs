@@ -109,15 +109,17 @@ fn an_application_that_migrates_when_it_starts_gets_all_its_data_back() {
 }
 
 #[test]
-fn no_volume_goes_back_if_another_node_has_a_damaged_snapshot() {
+fn nothing_goes_back_if_another_node_has_a_damaged_snapshot() {
     let script = r#"
     up; minictl compose exec web touch /uploads/first
     minictl volume move shop_pgdata node1 || true; minictl volume move shop_uploads node2 || true
     APP=2 up; sql "insert into orders (v2) values ('a')"
     rm $MINI_DATA_ROOT/../../node2/data/volumes/_snapshot-*/_data/first
 
+    tasks() { minictl stack ps -q --filter desired-state=running shop; }; before=$(tasks)
     refuses damaged minictl compose rollback --with-data --yes
-    code 1 snapshots before-restore; eventually prints 1 sql 'select count(v2) from orders'"#;
+    [ "$(tasks)" = "$before" ]; APP=2 minictl compose plan
+    code 1 snapshots before-restore; prints 1 sql 'select count(v2) from orders'"#;
     check(2, TRACKER, script);
 }
 
@@ -132,6 +134,18 @@ fn half_of_the_data_only_goes_back_on_request() {
     minictl stack rollback shop --to 1 --with-data --partial --yes 2>../warnings
     grep '/uploads does not go back' ../warnings; prints 'v1: 0 orders' page"#;
     check(1, &TRACKER.replace("uploads:/", "$UPLOADS:/"), script);
+}
+
+#[test]
+fn an_image_that_a_failed_release_leaves_on_its_data_is_a_problem() {
+    let script = r#"
+    open_shop
+    DB=2 APP=2 FAULT=migration refuses 'shop_db keeps its new image' up
+    refuses 'it runs the image of a failed release' minictl doctor
+
+    minictl stack rollback shop --to 1 --with-data --yes; prints 'v1: 3 orders' page
+    minictl doctor >../problems || true; code 1 grep 'failed release' ../problems"#;
+    check(1, SHOP, script);
 }
 
 #[test]
@@ -153,6 +167,22 @@ fn the_next_release_waits_for_a_migration() {
     eventually grep busy ../log
     APP=3 up; prints 'v3: 0 orders' page; wait";
     check(1, TRACKER, script);
+}
+
+#[test]
+fn an_idle_task_only_gets_more_time_to_listen_if_it_has_changed_data() {
+    let file = "services:
+  web:
+    image: 127.0.0.1:5000/databases:${APP:-1}
+    stop_signal: SIGKILL
+    command: [sh, -ec, '${START:-true}; exec python3 -m http.server 80']
+    ports: [{target: 80, published: 8080, mode: http}]
+    volumes: [data:/data, $PROGRAMS]
+volumes: {data: }";
+    let script = "up
+    APP=2 START='sleep 1d' refuses 'not listening on port 80 after 60s' up
+    APP=3 START='touch /data/migrated; sleep 80' up";
+    check(1, file, script);
 }
 
 #[test]

@@ -75,3 +75,23 @@ fn a_rollback_and_a_renamed_site_lose_no_request() {
     [ "$(minictl compose ps --format '{{.Service}}' | sort -u | xargs)" = 'api front worker' ]"#,
     );
 }
+
+#[test]
+fn the_next_release_waits_for_a_migration_job_until_that_is_stopped() {
+    check(
+        r#"
+    V=2 MIGRATION='sleep 1d' up >../first 2>&1 &
+    migrates() { minictl compose ps migrate | grep Running; }
+    eventually migrates
+
+    export V=3
+    refuses 'job migrate of stack shop is still running' minictl compose plan
+    refuses 'job migrate of stack shop is still running' up --wait-timeout 1
+    up >../second 2>&1 & second=$!
+    eventually grep 'minictl compose -p shop stop migrate' ../second; migrates
+
+    # The release that has waited may start the job again before `stop` has seen it stopped.
+    minictl compose -p shop stop migrate 2>../stop || grep 'another command' ../stop
+    wait $second; prints 'web3 api3' page; wait"#,
+    );
+}

@@ -9,7 +9,7 @@ x-task: &task
 services:
   migrate:
     <<: *task
-    command: "true"
+    command: ${MIGRATION:-true}
     restart: "no"
   api:
     <<: *task

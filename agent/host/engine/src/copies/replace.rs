@@ -143,11 +143,7 @@ impl Copies<'_> {
                 ));
             }
             self.is_replacement(volume)?;
-            // A directory or a folder gets a copy of the files, and not the files themselves.
-            if matches!(from, Place::Snapshot(_))
-                && volume.directory().is_none()
-                && self.folder_of(volume)?.is_none()
-            {
+            if matches!(from, Place::Snapshot(_)) && self.is_replaced_by_rename(volume)? {
                 self.stop_sharing(volume, &copy.directory)?;
             }
             // A staged copy has its mark already, unless a move has made it.

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use mirror::{EarlierCopy, Index, Mirror, Pass};
 use rustix::fs::RenameFlags;
+use spec::Timestamp;
 use spec::volume::BEFORE_RELEASE;
 use sys::files::if_there;
 
@@ -46,22 +47,37 @@ impl Copies<'_> {
         Ok(())
     }
 
+    /// Checks the snapshots that are about to become their volumes, and returns their instant. If
+    /// there is room, they get files of their own now, which shortens the downtime.
+    ///
+    /// # Errors
+    /// As [`Copies::verify_copies`].
+    pub fn prepare_return(&self, volumes: &[Volume], snapshot: &Place) -> Result<Timestamp> {
+        for (volume, copy) in volumes.iter().zip(self.open_copies(volumes, snapshot)?) {
+            let data = copy.directory.join(DATA);
+            if self.is_replaced_by_rename(volume)? && shares_files(&data)? {
+                self.replace_with_copy(volume, &data)?;
+            }
+        }
+        self.verify_copies(volumes, snapshot)
+    }
+
+    /// Whether a restore makes the snapshot itself the volume. A directory or a folder gets a copy.
+    pub(super) fn is_replaced_by_rename(&self, volume: &Volume) -> Result<bool> {
+        Ok(volume.directory().is_none() && self.folder_of(volume)?.is_none())
+    }
+
     /// Gives a locked snapshot files of its own. If the disk has no room for them, the volume's
     /// other snapshots before releases are removed, as they are for a release.
     pub(super) fn stop_sharing(&self, volume: &Volume, directory: &Path) -> Result<()> {
         let data = directory.join(DATA);
-        let is_shared = || {
-            let usage = sys::tree::usage(&data).map_err(Error::io("read", &data))?;
-            Ok::<_, Error>(usage.shared_files > 0)
-        };
-
-        if is_shared()? && !self.replace_with_copy(volume, &data)? {
+        if shares_files(&data)? && !self.replace_with_copy(volume, &data)? {
             for other in self.release_snapshots(volume)? {
-                if other.volume.path != data && is_shared()? {
+                if other.volume.path != data && shares_files(&data)? {
                     self.remove(volume, &other.place)?;
                 }
             }
-            if is_shared()? {
+            if shares_files(&data)? {
                 let why = "its snapshot shares files with another copy, and the disk has no room to separate them; make room, and try again";
                 return Err(refusal("restore", volume, why));
             }
@@ -121,6 +137,12 @@ pub(super) fn store_index(draft: &Draft, mirror: &Mirror) -> Result<()> {
         file.flush()
     };
     write().map_err(Error::io("write", &path))
+}
+
+/// Whether a directory has files with another name outside of it.
+fn shares_files(data: &Path) -> Result<bool> {
+    let usage = sys::tree::usage(data).map_err(Error::io("read", data))?;
+    Ok(usage.shared_files > 0)
 }
 
 fn share(snapshot: &Path, scratch: &Path, mirror: &mut Mirror) -> io::Result<()> {

@@ -47,16 +47,18 @@ impl Actor {
         let expected = assigned.and_then(|assigned| assigned.expected_ports.as_ref());
         let mut early_ports = expected.map_or_else(Vec::new, |expected| expected.known.clone());
         early_ports.retain(|port| Some(*port) != entry.wanted.awaited_port);
-        let busy_for = activity.and_then(|activity| {
+        let busy_for = activity.as_ref().and_then(|activity| {
             entry
                 .ports
                 .work
-                .note(&activity, &early_ports, Instant::now())
+                .note(activity, &early_ports, Instant::now())
         });
 
         let mut status = entry.status.clone();
         status.listening = listening.or(status.listening);
         status.busy_for_ms = busy_for.map_or(status.busy_for_ms, whole_millis);
+        status.may_have_changed_data |=
+            activity.is_some_and(|activity| activity.may_have_changed_data);
         if entry.runs_on() && status != entry.status {
             status.at = jiff::Timestamp::now().into();
             entry.status = status;

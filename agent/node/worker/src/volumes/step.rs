@@ -230,7 +230,7 @@ fn on_disk(engine: &Engine, order: &StepOrder) -> engine::Result<StepReport> {
         Move => for_each(&|volume| engine.copies().expect_volume(volume, &staged)),
         Failover => engine.copies().verify_replicas(&volumes).map(at),
         Restore if request.release.is_some() => {
-            engine.copies().verify_copies(&volumes, &snapshot).map(at)
+            engine.copies().prepare_return(&volumes, &snapshot).map(at)
         }
         Restore => {
             let sources = if request.source.is_empty() {

@@ -291,7 +291,7 @@ impl SiteTrial {
         if has_failed && !is_excused && self.note_failure(age) >= max_wait {
             let fault = match self.shortfall(before) {
                 Some(fault) => fault,
-                None if has_errors => "answers with errors".to_owned(),
+                None if has_errors => self.describe_errors(),
                 None => "does not answer".to_owned(),
             };
             return Some(format!(
@@ -321,6 +321,13 @@ impl SiteTrial {
         // A loop needs no earlier page to be an error.
         let expected = before.page.or(page.is_loop.then(Page::default))?;
         Some(page.shortfall(expected)?.to_string())
+    }
+
+    fn describe_errors(&self) -> String {
+        match self.new_page.filter(|page| page.status >= 500) {
+            Some(page) => format!("answers with errors (status {})", page.status),
+            None => "answers with errors".to_owned(),
+        }
     }
 
     fn advice(&self) -> String {

@@ -8,6 +8,7 @@ use model::{DeploymentOutcome, Revision, RolloutState, Service, Task, TaskState}
 use store::Change;
 
 use super::Step;
+use super::members::is_at_work;
 use super::sites::SiteJudge;
 use super::tasks::{Fault, FaultKind};
 use crate::service::listening::takes_connections;
@@ -15,11 +16,14 @@ use crate::service::overtime::is_in_background;
 use crate::service::slots::{self, is_runnable};
 use crate::service::{self, proof};
 use crate::sides::Part;
+use crate::stack::error::RunningJob;
 use crate::stack::outcome::{self, Ending};
 use crate::stack::{records, rollback_command};
 
 /// How long the other tasks of a side wait for those of its sites, which may still call them.
 const SITE_DRAIN_WAIT: Duration = Duration::from_secs(10);
+/// How long the result of a failed release waits for a job that is still running.
+const JOB_WAIT: Duration = Duration::from_secs(30);
 
 impl Step<'_, '_> {
     /// Keeps the new version.
@@ -224,7 +228,7 @@ impl Step<'_, '_> {
     }
 
     /// Makes the old side current, and gives each service its old specification.
-    fn abort(&mut self, fault: Fault) {
+    pub(super) fn abort(&mut self, fault: Fault) {
         let mut reasons = vec![fault.reason.clone()];
         let phase = self.release.phase();
 
@@ -291,13 +295,7 @@ impl Step<'_, '_> {
             member.service
         );
         let stack = self.view.stacks().get(&self.known.stack_id);
-        let earlier = self
-            .view
-            .deployments_of(&self.known.stack_id)
-            .filter(|earlier| earlier.has_worked())
-            .max_by_key(|earlier| earlier.number);
-        let target = earlier
-            .map(AsRef::as_ref)
+        let target = records::last_good(self.view, &self.known.stack_id)
             .or_else(|| records::rollback_target(self.view, stack?));
 
         match target {
@@ -364,14 +362,19 @@ impl Step<'_, '_> {
     /// Waits until the old version is back, and records the result.
     pub(super) fn clean_up_after_abort(&mut self) {
         self.restore_members();
+        let running_job = self.running_job();
+        self.release.message = running_job
+            .as_ref()
+            .map_or_else(String::new, ToString::to_string);
+
+        let may_leave_job = self.observed.now >= self.release.phase_since + JOB_WAIT;
+        let is_back = |member: &Member| {
+            member.before.is_none() || (member.role() == MemberRole::Job && may_leave_job)
+        };
         let is_restored = self.retire_behind_sites()
             && self.known.release.as_ref() == Some(&self.release)
             && self.changes.is_empty()
-            && self
-                .release
-                .members
-                .iter()
-                .all(|member| member.before.is_none());
+            && self.release.members.iter().all(is_back);
         if !is_restored || self.has_stopping_tasks() || self.has_leftovers() {
             return;
         }
@@ -407,9 +410,20 @@ impl Step<'_, '_> {
             }
         }
 
+        // The release goes on until the job has ended, because its settings go back then.
+        self.is_over = running_job.is_none();
+        if let Some(job) = running_job {
+            ending.add_note(job.to_string());
+        }
         self.changes = accepted;
         self.result = Some(ending);
-        self.is_over = true;
+    }
+
+    /// Returns a job that a failed release has started, and that may still finish.
+    fn running_job(&self) -> Option<RunningJob> {
+        let mut jobs = self.release.members_with(MemberRole::Job);
+        let member = jobs.find(|member| member.before.is_some())?;
+        Some(RunningJob::new(&self.known.spec.name, &member.service))
     }
 
     /// Ends the release of a stack that is being removed.
@@ -422,16 +436,4 @@ impl Step<'_, '_> {
 
 fn is_reached_from_outside(service: &Service) -> bool {
     Site::is_served(&service.spec) || crate::allocator::publishes(&service.spec)
-}
-
-/// Whether a job runs for the first time. A migration that is stopped half-way is worse than one
-/// that is complete.
-fn is_at_work(view: &store::View, job: &Service) -> bool {
-    view.tasks_of(&job.id).any(|task| {
-        task.revision == job.revision
-            && !task.is_restart
-            && task.is_wanted()
-            && task.desired_state() == TaskState::Running
-            && slots::may_live(view, task)
-    })
 }

@@ -1,20 +1,24 @@
 //! Decides what each service does in a release, and when.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use model::http::Site;
 use model::release::{Member, MemberRole, Phase};
 use model::{
     Availability, Deployment, EndpointMode, FailureAction, PublishMode, Release, Revision, Service,
-    ServiceSpec, StackSpec, StartMode,
+    ServiceSpec, StackSpec, StartMode, TaskState,
 };
 use spec::Timestamp;
 use spec::duration::whole_millis;
 use store::View;
 
 use crate::gate::condition::runs_to_completion;
-use crate::service::{self, Coexistence};
-use crate::stack::StackError;
+use crate::release::{current_run, is_awaited};
+use crate::rollout::trial::margin_of;
+use crate::service::{self, Coexistence, slots};
+use crate::stack::{RunningJob, StackError};
 
 /// How long the tasks of a first deployment have to run, unless the files say otherwise. Nothing
 /// depends on the result, so this only has to catch a program that exits at once.
@@ -32,6 +36,8 @@ pub(crate) struct Request<'a> {
     pub(crate) gone: &'a BTreeSet<String>,
     /// The release that this one interrupts.
     pub(crate) interrupted: Option<&'a Release>,
+    /// Whether it is a rollback that restores volumes.
+    pub(crate) returns_data: bool,
     pub(crate) now: Timestamp,
 }
 
@@ -48,6 +54,44 @@ pub(crate) fn check_not_watching(newest: &Deployment) -> Result<(), StackError> 
         });
     }
     Ok(())
+}
+
+/// Refuses a deployment that would stop a job which other services wait for. Such a job usually
+/// migrates data, and would leave that half done. That does no harm if the data goes back anyway.
+pub(crate) fn check_stops_no_migration(request: &Request<'_>) -> Result<(), StackError> {
+    if request.returns_data {
+        return Ok(());
+    }
+    let services = || request.before.deployed_services_of(request.stack_id);
+    let application: Vec<&ServiceSpec> = services().map(|service| &service.spec).collect();
+    let is_replaced = |job: &Service| {
+        let planned = request.after.services().get(&job.id);
+        request.gone.contains(&job.spec.name)
+            || planned.is_none_or(|planned| current_run(planned) != current_run(job))
+    };
+
+    let migration = services().find(|job| {
+        is_awaited(&job.spec, &application) && is_at_work(request.before, job) && is_replaced(job)
+    });
+    match migration {
+        Some(job) => Err(StackError::Migrating(RunningJob::new(
+            &request.spec.name,
+            &job.spec.name,
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Whether a job has begun, and is not between two attempts. A migration that is stopped half-way
+/// is worse than one that is complete.
+pub(super) fn is_at_work(view: &View, job: &Service) -> bool {
+    view.tasks_of(&job.id).any(|task| {
+        task.revision == job.revision
+            && (!task.is_restart || task.status.state() == TaskState::Running)
+            && task.is_wanted()
+            && task.desired_state() == TaskState::Running
+            && slots::may_live(view, task)
+    })
 }
 
 /// Returns the names of the services that an interrupted release still has to remove.
@@ -87,6 +131,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Release {
     if request.spec.start() == StartMode::Nothing {
         return release;
     }
+    release.checks_snapshots = request.returns_data;
 
     let services = request.after.deployed_services_of(request.stack_id);
     release.members = services
@@ -109,6 +154,39 @@ pub(crate) fn plan(request: &Request<'_>) -> Release {
         roll(&mut release, reason);
     }
     release
+}
+
+/// Warns of each site that stays as it is in front of a new version. Its tasks call the current
+/// side, so no probe reaches the new one before the visitors do.
+pub(crate) fn unproven_behind_sites(request: &Request<'_>, release: &Release) -> Vec<String> {
+    let view = request.after;
+    let is_unproven = |name: &str| {
+        let has_sides = |member: &Member| member.role() == MemberRole::Beside;
+        let has_no_site = |service: &Arc<Service>| !Site::is_served(&service.spec);
+        release.member(name).is_some_and(has_sides)
+            && view.services().named(name).is_some_and(has_no_site)
+    };
+    let could_have_sides = |site: &Service| {
+        service::coexistence(view, site, site.revision, |_| false) == Coexistence::Sides
+            && can_have_sides(view, &site.spec, site)
+    };
+
+    let mut warnings = Vec::new();
+    for site in view.deployed_services_of(request.stack_id) {
+        let name = &site.spec.name;
+        let mut dependencies = site.spec.depends_on.iter();
+        if let Some(behind) = dependencies.find(|on| is_unproven(&on.service))
+            && margin_of(&site.spec).is_some()
+            && !release.member(name).is_some_and(Member::has_new_tasks)
+            && could_have_sides(site)
+        {
+            warnings.push(format!(
+                "visitors of {name} reach the new {} before it has been probed; to probe it first, add `restart: true` to that entry of the site's depends_on",
+                behind.service
+            ));
+        }
+    }
+    warnings
 }
 
 /// Lets all services of a release replace their tasks at their own pace.

@@ -29,8 +29,9 @@ use crate::plan::Ids;
 use crate::rollout::trial::{LASTING, Verdict};
 use crate::service::{self, slots};
 use crate::status::ServiceStatus;
+use crate::volumes::{self, SnapshotCheck};
 use sites::SiteJudge;
-use tasks::NewTasks;
+use tasks::{Fault, FaultKind, NewTasks};
 
 pub use room::{MemoryUse, fit_into};
 
@@ -92,7 +93,7 @@ impl Releases {
         let mut transactions = Vec::new();
 
         for (deployment, release) in releasing(view) {
-            if !deployment.restores.is_empty() {
+            if deployment.is_replacing_volumes() {
                 continue;
             }
             let mut step = Step {
@@ -111,7 +112,10 @@ impl Releases {
 
             step.take(&mut judge);
             transactions.extend(step.finish());
-            self.judges.insert(deployment.id.clone(), judge);
+            // A judge is made for the members of its release, and these change after the check.
+            if !release.checks_snapshots {
+                self.judges.insert(deployment.id.clone(), judge);
+            }
         }
         transactions
     }
@@ -145,6 +149,10 @@ impl<'a> Step<'a, '_> {
             _ => {}
         }
 
+        if self.release.checks_snapshots {
+            return self.check_snapshots();
+        }
+
         judge.record(self.view, self.known, self.observed.answers);
         if let Some(fault) = tasks::first_fault(self.view, self.known, self.observed) {
             return self.fail(fault, judge);
@@ -158,6 +166,28 @@ impl<'a> Step<'a, '_> {
             Phase::Switch => self.switch(),
             Phase::Watch | Phase::Confirm => self.watch(judge),
             Phase::Commit | Phase::Abort => {}
+        }
+    }
+
+    /// Lets a rollback go on to replace the volumes, once their snapshots are known to be intact.
+    fn check_snapshots(&mut self) {
+        match volumes::check_restores(self.view, self.known, self.observed.now) {
+            SnapshotCheck::Running => {
+                "checking the snapshots".clone_into(&mut self.release.message)
+            }
+            SnapshotCheck::Failed(reason) => self.abort(Fault {
+                service: String::new(),
+                reason,
+                kind: FaultKind::Tasks,
+            }),
+            // All services stop now, so the release has no old version to return to any more.
+            SnapshotCheck::Passed => {
+                let leaving = [MemberRole::Removed, MemberRole::Displaced]
+                    .into_iter()
+                    .flat_map(|role| self.services_with(role));
+                self.changes = leaving.flat_map(service::remove).collect();
+                self.release = members::without_members(&self.known.spec, false, self.observed.now);
+            }
         }
     }
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use diagnosis::{Advice, Kind, Problem, exit_meaning};
 use model::reason::{ReasonKind, sentences};
 use model::{Cause, Health, Rollout, RolloutState, Service, SuspensionKind, Task, TaskState};
-use orchestrator::data;
 use orchestrator::rollout::SLOW_AFTER;
 use orchestrator::status::{self, ServiceStatus};
+use orchestrator::{data, stack};
 use spec::Timestamp;
 use store::View;
 
@@ -89,7 +89,22 @@ pub(super) fn check(
         let advice = Advice::text("when the cause is gone, repeat the deployment");
         problems.push(entry(Kind::RolledBack, &cause).with_advice(advice));
     }
+    problems.extend(kept_image(view, service));
     problems
+}
+
+/// Returns a problem if a service runs the image of a release that was undone otherwise.
+fn kept_image(view: &View, service: &Service) -> Option<Problem> {
+    let good = stack::before_kept_image(view, service)?;
+    let cause = format!(
+        "it runs the image of a failed release, and the other services those of deployment {}",
+        good.number
+    );
+    let advice = Advice::run(
+        "deploy a version that works, or restore its old image with {}; add --with-data if that can't read today's data",
+        stack::rollback_command(good),
+    );
+    Some(Problem::new(service_subject(service), Kind::Deployment, cause).with_advice(advice))
 }
 
 /// Returns a notice if a task was cut short in the last day, unless a task of a later revision has

@@ -148,6 +148,15 @@ fn watch_visitors(world: &mut World) -> Vec<String> {
     seen
 }
 
+/// Returns the services that are reported for running the image of a failed release.
+fn with_kept_image(world: &World) -> Vec<&str> {
+    let services = world.view().services().iter();
+    services
+        .filter(|service| stack::before_kept_image(world.view(), service).is_some())
+        .map(|service| service.spec.name.as_str())
+        .collect()
+}
+
 /// Checks that exactly these files run, and that deploying them would change nothing.
 fn assert_runs(world: &World, spec: &StackSpec) {
     let pruned = StackSpec {
@@ -158,6 +167,7 @@ fn assert_runs(world: &World, spec: &StackSpec) {
     let plan = stack::deploy(world.view(), &pruned, "plan", world.now(), ids).unwrap();
     assert_eq!(plan.planned, []);
     assert_eq!(stack::releasing(world.view()).count(), 0);
+    assert_eq!(with_kept_image(world), [""; 0]);
 
     for (name, status) in world.statuses() {
         assert!(status.converged, "{name}: {status:?}");
@@ -284,7 +294,14 @@ fn a_second_release_returns_to_what_has_worked_last() {
             }
             world.deploy(&grown_shop()).unwrap();
             run_until(&mut world, 2, interrupted);
-            world.deploy(&shop(3)).unwrap();
+            // It waits for the migration, as `up` does.
+            while let Err(refusal) = world.deploy(&shop(3)) {
+                assert!(
+                    refusal.to_string().contains("is still running"),
+                    "{refusal}"
+                );
+                world.run_for(Duration::from_millis(5));
+            }
 
             let seen = watch_visitors(&mut world);
             assert_eq!(seen, if is_good { &["1", "3"][..] } else { &["1"] });
@@ -292,6 +309,89 @@ fn a_second_release_returns_to_what_has_worked_last() {
             assert_runs(&world, &shop(if is_good { 3 } else { 1 }));
         }
     }
+}
+
+#[test]
+fn no_deployment_stops_a_migration() {
+    let mut world = deployed(12);
+    world.image("migrate:2", Behaviour::ending(60_000, 0));
+    world.deploy(&shop(2)).unwrap();
+    world.run_for(Duration::from_secs(10));
+    let migration = world.running("shop_migrate")[0].id.clone();
+
+    let without_job = StackSpec {
+        prune: true,
+        ..world::specs::stack("shop", shop(1).services[..1].to_vec())
+    };
+    let refusals = [
+        world.deploy(&shop(3)).unwrap_err(),
+        world.deploy(&without_job).unwrap_err(),
+        world.roll_back_stack("shop", None).unwrap_err(),
+    ];
+    for refusal in refusals.map(|refusal| refusal.to_string()) {
+        assert!(refusal.contains("job migrate of stack shop is still running"));
+    }
+
+    // A change of another service leaves the job alone.
+    let mut next = shop(2);
+    edit(&mut next, "shop_web", |mut web| {
+        web.task.container.image = "web:3".to_owned();
+        web
+    });
+    world.deploy(&next).unwrap();
+    world.run_for(Duration::from_secs(10));
+    assert_eq!(world.running("shop_migrate")[0].id, migration);
+
+    world.run_for(3 * MINUTE);
+    assert_runs(&world, &next);
+}
+
+#[test]
+fn a_migration_that_outlasts_its_release_is_named_and_goes_back_when_it_has_ended() {
+    let mut world = deployed(13);
+    world.image("migrate:2", Behaviour::ending(1_200_000, 0));
+    world.deploy(&shop(2)).unwrap();
+    world.run_for(8 * MINUTE);
+
+    assert_eq!(outcome(&world, 2), RolledBack);
+    let error = &world.deployment("shop", 2).unwrap().error;
+    assert!(
+        error.contains("job migrate of stack shop is still running"),
+        "{error}"
+    );
+    assert_eq!(world.running("shop_migrate").len(), 1);
+    assert_eq!(current_versions(&world), BTreeSet::from(["1".to_owned()]));
+
+    world.run_for(30 * MINUTE);
+    assert_runs(&world, &shop(1));
+}
+
+#[test]
+fn a_site_that_stays_in_front_of_a_new_version_is_advised_to_restart_with_it() {
+    let mut world = deployed(14);
+    let with_api = |version: u32, restarts| {
+        let mut spec = shop(1);
+        edit(&mut spec, "shop_api", |mut api| {
+            api.task.container.image = format!("api:{version}");
+            api
+        });
+        edit(&mut spec, "shop_web", |mut web| {
+            web.depends_on[0].restart = restarts;
+            web
+        });
+        spec
+    };
+
+    let warnings = world.deploy(&with_api(2, false)).unwrap().join("\n");
+    assert!(
+        warnings.contains("visitors of shop_web reach the new shop_api"),
+        "{warnings}"
+    );
+    world.run_for(2 * MINUTE);
+
+    assert_eq!(world.deploy(&with_api(3, true)).unwrap(), [""; 0]);
+    run_until(&mut world, 3, Phase::Prove);
+    assert_eq!(world.running("shop_web").len(), 4);
 }
 
 #[test]
@@ -393,6 +493,7 @@ fn a_new_image_that_works_on_its_data_stays_and_is_named() {
     );
     assert_eq!(world.status("shop_db").images, ["db:2"]);
     assert_eq!(world.status("shop_api").images, ["api:1"]);
+    assert_eq!(with_kept_image(&world), ["shop_db"]);
 
     world.roll_back_stack("shop", Some(2)).unwrap();
     world.run_for(MINUTE);
