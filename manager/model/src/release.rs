@@ -44,6 +44,27 @@ pub struct Release {
     /// The services only stop if all of them can be restored.
     #[prost(bool, tag = "11")]
     pub checks_snapshots: bool,
+    /// The tasks through which it probes new services behind sites that stay as they are.
+    #[prost(message, repeated, tag = "12")]
+    pub probe_tasks: Vec<ProbeTask>,
+}
+
+/// One more task of a site that a release doesn't change. It runs on the new side during
+/// [`Phase::Prove`], and gets only probes.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ProbeTask {
+    /// The full name of the site's service.
+    #[prost(string, tag = "1")]
+    pub site: String,
+    /// The number of its revision. That is a copy of the site's, because sides consist of revisions.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    /// Whether the release goes on without it, because it doesn't run.
+    #[prost(bool, tag = "3")]
+    pub is_given_up: bool,
+    /// The full name of the changed service that it calls; the first one, if there are several.
+    #[prost(string, tag = "4")]
+    pub behind: String,
 }
 
 /// The phases of a release. It passes them in order, except that it can fail in any of them.
@@ -156,6 +177,12 @@ impl Release {
     pub fn members_with(&self, role: MemberRole) -> impl Iterator<Item = &Member> {
         let members = self.members.iter();
         members.filter(move |member| member.role() == role)
+    }
+
+    /// Returns the probe tasks that are still needed.
+    pub fn active_probe_tasks(&self) -> impl Iterator<Item = &ProbeTask> {
+        let probes = self.probe_tasks.iter();
+        probes.filter(|probe| !probe.is_given_up && self.phase() <= Phase::Prove)
     }
 
     /// Whether any service runs its new tasks beside its old ones.

@@ -87,6 +87,8 @@ fn of_task(view: &View, node: &Node, service: &Service, task: &Task, now: Timest
         .tasks_of(&service.id)
         .map(AsRef::as_ref)
         .filter(|other| other.slot == task.slot && other.meta.created_at > task.meta.created_at)
+        // The tasks of a release that was undone have never taken its place.
+        .filter(|other| other.revision == task.revision || other.revision == service.revision)
         .collect();
     let is_settled = |other: &&Task| {
         other.node_id == node.id

@@ -6,7 +6,7 @@
 //! *retired* revision belong to neither side, and are stopped.
 
 use model::http::{Page, Site};
-use model::release::{Member, MemberRole, Phase};
+use model::release::{Member, MemberRole, Phase, ProbeTask};
 use model::{
     Deployment, FailureAction, PortSpec, PublishMode, Release, Revision, RolloutState, Service,
     ServiceSpec, Task, TaskState, UpdateConfig, UpdateOrder,
@@ -116,6 +116,9 @@ impl<'a> Part<'a> {
 
     /// Whether a task belongs to the side that is not current.
     pub(crate) fn stands_by(self, task: &Task) -> bool {
+        if self.is_probe_task(task) {
+            return !self.is_retired(task);
+        }
         let Some((release, member)) = self.release.zip(self.with_standby()) else {
             return false;
         };
@@ -125,8 +128,30 @@ impl<'a> Part<'a> {
 
     /// Whether a task is left over from a side that has lost.
     pub(crate) fn is_retired(self, task: &Task) -> bool {
+        let is_over = self.is_listed_as_retired(task.revision)
+            || (self.is_probe_task(task) && self.active_probe().is_none());
         // A later command may have returned to that revision.
-        task.revision != self.service.revision && self.is_listed_as_retired(task.revision)
+        is_over && task.revision != self.service.revision
+    }
+
+    /// Whether the release has added this task to the site, only to probe the new side.
+    pub(crate) fn is_probe_task(self, task: &Task) -> bool {
+        let mut probes = self.release.iter().flat_map(|release| &release.probe_tasks);
+        task.revision != self.service.revision
+            && probes.any(|probe| {
+                probe.site == self.service.spec.name && probe.revision == task.revision
+            })
+    }
+
+    /// Returns the revision of the site's probe task, if that has to run now.
+    pub(crate) fn due_probe_revision(self) -> Option<u64> {
+        let is_due = self.release?.phase() == Phase::Prove;
+        Some(self.active_probe().filter(|_| is_due)?.revision)
+    }
+
+    fn active_probe(self) -> Option<&'a ProbeTask> {
+        let mut probes = self.release?.active_probe_tasks();
+        probes.find(|probe| probe.site == self.service.spec.name)
     }
 
     fn is_listed_as_retired(self, revision: u64) -> bool {
@@ -152,7 +177,15 @@ impl<'a> Part<'a> {
             let service = self.view.services().named(&member.service)?;
             Some(Revision::id_of(&service.id, revision))
         };
-        release.members.iter().filter_map(caller).collect()
+        let probing_caller = |probe: &ProbeTask| {
+            let site = self.view.services().named(&probe.site)?;
+            Some(Revision::id_of(&site.id, probe.revision))
+        };
+
+        let members = release.members.iter().filter_map(caller);
+        members
+            .chain(release.active_probe_tasks().filter_map(probing_caller))
+            .collect()
     }
 
     /// Returns the routes that are in force, and those that stand by.
@@ -162,7 +195,7 @@ impl<'a> Part<'a> {
             ports: &self.service.allocation.ports,
         };
         let Some((release, member)) = self.release.zip(self.member) else {
-            return (Some(own), None);
+            return (Some(own), self.active_probe().map(|_| own));
         };
         let before = member.before.as_ref().map(|spec| Routes {
             spec,

@@ -9,6 +9,7 @@ use super::draft::Draft;
 use super::rules::Rules;
 use super::slots::{Slots, is_runnable, serves};
 use super::{global, replicated};
+use crate::sides::Part;
 
 /// Keeps the tasks of both sides. `is_open` says whether those of the new side may start.
 pub(super) fn reconcile<'a>(
@@ -50,17 +51,53 @@ fn keep<'a>(
     }
 }
 
+/// Starts the probe task of a site when its release needs one. It is never restarted.
+pub(super) fn start_probe_task<'a>(
+    draft: &mut Draft<'a, '_>,
+    part: Part<'_>,
+    probing: &Slots<'a>,
+    others: &Slots<'a>,
+) {
+    let Some(revision) = part
+        .due_probe_revision()
+        .filter(|_| probing.tasks().is_empty())
+    else {
+        return;
+    };
+
+    // The node of a working task has the image, and whatever else the site needs.
+    let view = draft.view;
+    if let Some(working) = others.tasks().iter().find(|task| serves(view, task)) {
+        draft.add(Task {
+            revision,
+            slot: working.slot,
+            node_id: working.node_id.clone(),
+            desired_state: TaskState::Running.into(),
+            ..Task::default()
+        });
+    }
+}
+
 /// Stops the tasks of the side that has lost. `others` are the remaining tasks of the service.
-pub(super) fn retire<'a>(draft: &mut Draft<'a, '_>, retired: &Slots<'a>, others: &Slots<'a>) {
+pub(super) fn retire<'a>(
+    draft: &mut Draft<'a, '_>,
+    part: Part<'_>,
+    retired: &Slots<'a>,
+    others: &Slots<'a>,
+) {
     let view = draft.view;
     let successor: Option<&Task> = others
         .tasks()
         .iter()
         .copied()
         .find(|task| task.is_wanted() && serves(view, task));
-    let reason = format!("replaced by a task of revision {}", draft.service.revision);
 
     for task in retired.tasks().iter().filter(|task| is_runnable(task)) {
+        let reason = if part.is_probe_task(task) {
+            "it only ran to probe the new version behind it".to_owned()
+        } else {
+            format!("replaced by a task of revision {}", draft.service.revision)
+        };
         draft.take_out(task, successor, TaskState::Shutdown, &reason);
     }
 }

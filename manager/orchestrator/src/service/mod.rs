@@ -77,7 +77,7 @@ pub use approve::{ApproveError, approve, holding};
 pub use details::{command_line, of_change as changes, resources};
 pub use rebalance::lack_of_redundancy;
 pub(crate) use replicated::remaining_slots;
-pub(crate) use revision::is_of;
+pub(crate) use revision::{copy_revision, is_of};
 pub use rollback::{RollbackError, cancel, roll_back, unfinished};
 pub(crate) use rollback::{WayBack, restore};
 pub(crate) use rules::{Coexistence, coexistence, monitor_of};
@@ -150,7 +150,9 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     }
 
     let (retired, current) = slots.partition(|task| part.is_retired(task));
-    both_sides::retire(&mut draft, &retired, &current);
+    both_sides::retire(&mut draft, part, &retired, &current);
+    let (probing, current) = current.partition(|task| part.is_probe_task(task));
+    both_sides::start_probe_task(&mut draft, part, &probing, &current);
     proof::limit_waits_for_ports(&mut draft, &current);
     match part.with_sides() {
         Some(member) => both_sides::reconcile(&mut draft, member, &current, open, may_grow),

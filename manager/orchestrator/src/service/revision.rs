@@ -16,6 +16,11 @@ pub(super) fn of(service: &Service, number: u64) -> Revision {
     }
 }
 
+/// Returns a new revision that has the same tasks as the service's current one.
+pub(crate) fn copy_revision(view: &View, service: &Service) -> Revision {
+    of(service, next_number(view, service))
+}
+
 /// The next revision number. Numbers are never reused.
 pub(super) fn next_number(view: &View, service: &Service) -> u64 {
     let numbers = view.revisions_of(&service.id).map(|known| known.number);

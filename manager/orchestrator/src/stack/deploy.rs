@@ -11,7 +11,7 @@ use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use super::naming::{labelled, shortened};
-use super::release::members;
+use super::release::{members, probe_tasks};
 use super::validate::{check_name, check_names, check_no_project, check_ports};
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history, hooks,
@@ -224,14 +224,14 @@ pub(super) fn run(
     };
     members::check_stops_no_migration(&request)?;
 
-    let release = if known.is_none() || outcome::has_never_worked(view, &draft.stack_id, now) {
+    let mut release = if known.is_none() || outcome::has_never_worked(view, &draft.stack_id, now) {
         members::without_members(&spec, known.is_none(), now)
     } else {
         members::plan(&request)
     };
     draft
-        .warnings
-        .extend(members::unproven_behind_sites(&request, &release));
+        .changes
+        .extend(probe_tasks::plan(&request, &mut release));
     if release.members.is_empty() {
         draft.changes.extend(removals);
     }

@@ -76,6 +76,15 @@ impl DeploymentPlan {
         };
         let mut lines: Vec<String> = ways.into_iter().filter_map(line).collect();
 
+        let probes = release.probe_tasks.iter();
+        let sites: Vec<&str> = probes.map(|probe| probe.site.as_str()).collect();
+        if !sites.is_empty() {
+            let sites = sites.join(", ");
+            lines.push(format!(
+                "unchanged, with one more task to probe the new version: {sites}"
+            ));
+        }
+
         let cramped = release.members.iter().filter(|member| member.lacks_room);
         let names: Vec<&str> = cramped.map(|member| member.service.as_str()).collect();
         if !names.is_empty() {

@@ -59,7 +59,8 @@ pub struct ServiceStatus {
 
 /// How far a service has come.
 pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
-    let tasks = Slots::of(view, &service.id);
+    let part = Part::of(view, service);
+    let (_, tasks) = Slots::of(view, &service.id).partition(|task| part.is_probe_task(task));
     // Problems of tasks that are being removed don't matter.
     let remaining_slots = match &service.spec.mode {
         Some(ServiceMode::Replicated(mode)) => {
@@ -80,9 +81,7 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
             .count() as u64
     };
 
-    let monitor = rollout::monitor_period(
-        &Part::of(view, service).update_config(service.spec.update_config()),
-    );
+    let monitor = rollout::monitor_period(&part.update_config(service.spec.update_config()));
     let unproven = serving
         .iter()
         .map(|task| stability::time_until_proven(task, monitor, now));
@@ -187,9 +186,10 @@ pub fn of(view: &View, service: &Service, now: Timestamp) -> ServiceStatus {
 fn stopping(view: &View, service: &Service, is_converged: bool) -> u64 {
     let is_outdated =
         |task: &Task| is_converged && !service.spec.is_job() && task.revision != service.revision;
+    let part = Part::of(view, service);
     view.tasks_of(&service.id)
         .filter(|task| task.is_live() && slots::may_live(view, task))
-        .filter(|task| !is_in_background(view, task))
+        .filter(|task| !is_in_background(view, task) && !part.is_probe_task(task))
         .filter(|task| task.draining_since.is_some() || !task.is_wanted() || is_outdated(task))
         .count() as u64
 }

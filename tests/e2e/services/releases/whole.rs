@@ -6,6 +6,7 @@ use tests::{Cluster, Running, wait};
 use crate::services::applications::shop_script;
 
 const FILE: &str = include_str!("whole.yaml");
+const BEHIND_A_SITE: &str = include_str!("behind.yaml");
 
 /// `visit COMMAND` runs a command while a visitor asks for page after page, and `pages` prints the
 /// different answers that followed each other.
@@ -23,12 +24,12 @@ const FUNCTIONS: &str = r#"
     export V=1; up
 "#;
 
-fn check(script: &str) {
+fn check(file: &str, script: &str) {
     let Some(mut cluster) = Cluster::start(1, 1) else {
         return;
     };
     cluster.registry(&["node1", "node2"]);
-    cluster.host().write_file("shop/compose.yaml", FILE);
+    cluster.host().write_file("shop/compose.yaml", file);
 
     let script = format!("{FUNCTIONS}{script}\nminictl down");
     let mut command = cluster.command("node1", "sh");
@@ -39,6 +40,7 @@ fn check(script: &str) {
 #[test]
 fn a_visitor_changes_its_version_once_and_only_for_one_that_works() {
     check(
+        FILE,
         r#"
     export V=2
     refuses 'started beside the old version: shop_api, shop_web' minictl compose plan
@@ -61,6 +63,7 @@ fn a_visitor_changes_its_version_once_and_only_for_one_that_works() {
 #[test]
 fn a_rollback_and_a_renamed_site_lose_no_request() {
     check(
+        FILE,
         r#"
     V=2 up
     visit minictl compose rollback; [ "$(pages)" = 'web2 api2, web1 api1, ' ]
@@ -79,6 +82,7 @@ fn a_rollback_and_a_renamed_site_lose_no_request() {
 #[test]
 fn the_next_release_waits_for_a_migration_job_until_that_is_stopped() {
     check(
+        FILE,
         r#"
     V=2 MIGRATION='sleep 1d' up >../first 2>&1 &
     migrates() { minictl compose ps migrate | grep Running; }
@@ -93,5 +97,18 @@ fn the_next_release_waits_for_a_migration_job_until_that_is_stopped() {
     # The release that has waited may start the job again before `stop` has seen it stopped.
     minictl compose -p shop stop migrate 2>../stop || grep 'another command' ../stop
     wait $second; prints 'web3 api3' page; wait"#,
+    );
+}
+
+#[test]
+fn no_visitor_meets_a_bad_release_behind_a_site_that_stays() {
+    check(
+        BEHIND_A_SITE,
+        r#"
+    tasks() { minictl compose ps -q --status running web; }; before=$(tasks)
+    V=2 FAULT=missing visit refuses 'Error: no such page' up
+    [ "$(pages)" = 'api1, ' ]
+    V=2 visit up; [ "$(pages)" = 'api1, api2, ' ]
+    has_own_tasks() { [ "$(tasks)" = "$before" ]; }; eventually has_own_tasks"#,
     );
 }

@@ -1,10 +1,8 @@
 //! Decides what each service does in a release, and when.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use model::http::Site;
 use model::release::{Member, MemberRole, Phase};
 use model::{
     Availability, Deployment, EndpointMode, FailureAction, PublishMode, Release, Revision, Service,
@@ -16,7 +14,6 @@ use store::View;
 
 use crate::gate::condition::runs_to_completion;
 use crate::release::{current_run, is_awaited};
-use crate::rollout::trial::margin_of;
 use crate::service::{self, Coexistence, slots};
 use crate::stack::{RunningJob, StackError};
 
@@ -156,39 +153,6 @@ pub(crate) fn plan(request: &Request<'_>) -> Release {
     release
 }
 
-/// Warns of each site that stays as it is in front of a new version. Its tasks call the current
-/// side, so no probe reaches the new one before the visitors do.
-pub(crate) fn unproven_behind_sites(request: &Request<'_>, release: &Release) -> Vec<String> {
-    let view = request.after;
-    let is_unproven = |name: &str| {
-        let has_sides = |member: &Member| member.role() == MemberRole::Beside;
-        let has_no_site = |service: &Arc<Service>| !Site::is_served(&service.spec);
-        release.member(name).is_some_and(has_sides)
-            && view.services().named(name).is_some_and(has_no_site)
-    };
-    let could_have_sides = |site: &Service| {
-        service::coexistence(view, site, site.revision, |_| false) == Coexistence::Sides
-            && can_have_sides(view, &site.spec, site)
-    };
-
-    let mut warnings = Vec::new();
-    for site in view.deployed_services_of(request.stack_id) {
-        let name = &site.spec.name;
-        let mut dependencies = site.spec.depends_on.iter();
-        if let Some(behind) = dependencies.find(|on| is_unproven(&on.service))
-            && margin_of(&site.spec).is_some()
-            && !release.member(name).is_some_and(Member::has_new_tasks)
-            && could_have_sides(site)
-        {
-            warnings.push(format!(
-                "visitors of {name} reach the new {} before it has been probed; to probe it first, add `restart: true` to that entry of the site's depends_on",
-                behind.service
-            ));
-        }
-    }
-    warnings
-}
-
 /// Lets all services of a release replace their tasks at their own pace.
 pub(super) fn roll(release: &mut Release, reason: String) {
     release.rolls_because = Some(reason);
@@ -235,6 +199,11 @@ fn retired_revisions(request: &Request<'_>) -> Vec<String> {
         };
         let service = view.services().named(&member.service);
         retired.extend(service.map(|service| Revision::id_of(&service.id, loser)));
+    }
+
+    for probe in &interrupted.probe_tasks {
+        let site = view.services().named(&probe.site);
+        retired.extend(site.map(|site| Revision::id_of(&site.id, probe.revision)));
     }
 
     retired.sort();
@@ -314,7 +283,7 @@ fn member(request: &Request<'_>, retired: &[String], service: &Service) -> Optio
 }
 
 /// Whether all callers reach a service by virtual addresses that both of its sides have.
-fn can_have_sides(view: &View, before: &ServiceSpec, service: &Service) -> bool {
+pub(super) fn can_have_sides(view: &View, before: &ServiceSpec, service: &Service) -> bool {
     let spec = &service.spec;
     let networks = |spec: &ServiceSpec| -> BTreeSet<String> {
         let attachments = spec.task.networks.iter();

@@ -5,11 +5,13 @@
 //! of the current phase, with the stored baseline.
 //!
 //! - `members` decides what each service does in a release, and `room` whether both sides fit.
-//! - `tasks` judges the new tasks, and `sites` the answers.
+//! - `tasks` judges the new tasks, and `sites` the answers. `probe_tasks` lets probes reach the new
+//!   side through a site that doesn't change.
 //! - `ending` keeps the new version or undoes it, and decides the result.
 
 mod ending;
 pub(super) mod members;
+pub(super) mod probe_tasks;
 mod room;
 mod sites;
 mod tasks;
@@ -242,10 +244,19 @@ impl<'a> Step<'a, '_> {
     }
 
     fn prove(&mut self, judge: &mut SiteJudge) {
+        self.give_up_probe_tasks();
         match judge.judge_new_side(&self.release, self.observed.now) {
             Verdict::Ready => {}
             Verdict::Waiting(what) => return self.release.message = what,
-            Verdict::Failed(why) => return self.fail(judge.fault(why), judge),
+            Verdict::Failed(why) => {
+                let mut fault = judge.fault(why);
+                // The site has not changed, so the error is in the log of the service behind it.
+                let mut probes = self.release.probe_tasks.iter();
+                if let Some(probe) = probes.find(|probe| probe.site == fault.service) {
+                    fault.service.clone_from(&probe.behind);
+                }
+                return self.fail(fault, judge);
+            }
         }
 
         // Visitors whom the old version fails, as it may after a migration, gain nothing by a wait.

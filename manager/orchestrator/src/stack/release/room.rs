@@ -41,8 +41,14 @@ pub fn fit_into(view: &View, plan: &mut DeploymentPlan, memory: &MemoryUse) {
     for created in plan.changes.iter_mut().filter_map(Change::created_mut) {
         if let Kind::Deployment(deployment) = created
             && let Some(release) = &mut deployment.release
-            && let Some(shortage) = shortage(&view, release, memory)
+            && shortage(&view, release, memory).is_some()
         {
+            // It is better to do without the probe tasks than without the sides.
+            release.probe_tasks.clear();
+            let Some(shortage) = shortage(&view, release, memory) else {
+                continue;
+            };
+
             for member in &mut release.members {
                 member.lacks_room =
                     member.role() == MemberRole::Beside && !fits_once_more(&view, member);
@@ -78,7 +84,7 @@ fn fits_once_more(view: &View, member: &Member) -> bool {
 }
 
 fn shortage(view: &View, release: &Release, memory: &MemoryUse) -> Option<String> {
-    let doubled: Vec<(&Service, &Task)> = release
+    let mut doubled: Vec<(&Service, &Task)> = release
         .members_with(MemberRole::Beside)
         .filter_map(|member| Some((member, view.services().named(&member.service)?)))
         .flat_map(|(member, service)| {
@@ -87,6 +93,11 @@ fn shortage(view: &View, release: &Release, memory: &MemoryUse) -> Option<String
                 .map(|task| (&**service, &**task))
         })
         .collect();
+    doubled.extend(release.probe_tasks.iter().filter_map(|probe| {
+        let site = view.services().named(&probe.site)?;
+        let task = view.tasks_of(&site.id).find(|task| task.is_live())?;
+        Some((&**site, &**task))
+    }));
 
     let mut by_node = BTreeMap::<&str, Needs>::new();
     for (service, task) in &doubled {

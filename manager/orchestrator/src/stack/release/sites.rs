@@ -24,6 +24,8 @@ use crate::stack::records;
 #[derive(Debug)]
 pub(super) struct SiteJudge {
     trial: Trial,
+    /// Compares the probe tasks with the other tasks of their sites, before the switch.
+    of_probe_tasks: Trial,
     first_look: Timestamp,
     /// Whether no site has an old version to be compared with.
     is_all_new: bool,
@@ -93,7 +95,15 @@ impl SiteJudge {
         let is_all_new = release.members.is_empty() && must_all_answer(view, deployment);
         let is_new =
             |name: &str| is_all_new || release.member(name).is_some_and(Member::has_new_tasks);
-        let mut trial = Trial::of_sites(&judged(view, deployment), is_new);
+        let mut margins = judged(view, deployment);
+        let mut trial = Trial::of_sites(&margins, is_new);
+
+        margins.retain(|name, _| {
+            release
+                .active_probe_tasks()
+                .any(|probe| probe.site == *name)
+        });
+        let of_probe_tasks = Trial::of_sites(&margins, |_| true);
 
         let members = || {
             let members = release.members.iter();
@@ -114,6 +124,7 @@ impl SiteJudge {
 
         SiteJudge {
             trial,
+            of_probe_tasks,
             first_look: now,
             is_all_new,
             watched_phase: None,
@@ -130,6 +141,7 @@ impl SiteJudge {
             return;
         };
         let mut readings = Vec::new();
+        let mut probe_readings = Vec::new();
         let mut start_timeout = Duration::ZERO;
 
         for name in judged(view, deployment).into_keys() {
@@ -143,9 +155,16 @@ impl SiteJudge {
             }
             start_timeout = start_timeout.max(time_to_answer(view, release, site));
 
+            let part = Part::of(view, site);
             for task in view.tasks_of(&site.id).filter(|task| serves(view, task)) {
+                if part.is_probe_task(task) {
+                    probe_readings.extend(Reading::of_task(site, task, Role::New, answers));
+                    continue;
+                }
+                probe_readings.extend(Reading::of_task(site, task, Role::Old, answers));
+
                 let role = match member.filter(|member| member.has_new_tasks()) {
-                    _ if Part::of(view, site).is_retired(task) => continue,
+                    _ if part.is_retired(task) => continue,
                     None if !self.is_all_new => Role::Other,
                     _ if task.revision == site.revision => Role::New,
                     _ => Role::Old,
@@ -156,6 +175,8 @@ impl SiteJudge {
 
         self.trial.set_start_timeout(start_timeout);
         self.trial.record(&readings);
+        self.of_probe_tasks.set_start_timeout(start_timeout);
+        self.of_probe_tasks.record(&probe_readings);
     }
 
     /// Returns what the new version is asked for; `None` while old sites have yet to be probed.
@@ -194,11 +215,21 @@ impl SiteJudge {
         Some(names.filter_map(baseline_of).collect())
     }
 
-    /// Judges the probes of the sites that have new tasks.
+    /// Judges the probes of the sites that have new tasks, or a probe task.
     pub(super) fn judge_new_side(&mut self, release: &Release, now: Timestamp) -> Verdict {
-        let verdict = self
-            .trial
-            .judge_own_sites(&release.baseline, now - self.first_look);
+        for probe in release.probe_tasks.iter().filter(|probe| probe.is_given_up) {
+            self.of_probe_tasks.forget_site(&probe.site);
+        }
+
+        let age = now - self.first_look;
+        let verdicts = (
+            self.trial.judge_own_sites(&release.baseline, age),
+            self.of_probe_tasks.judge(&release.baseline, age),
+        );
+        let verdict = match verdicts {
+            (Verdict::Ready, other) | (Verdict::Waiting(_), other @ Verdict::Failed(_)) => other,
+            (own, _) => own,
+        };
         self.unless_overridden(verdict)
     }
 
@@ -246,13 +277,17 @@ impl SiteJudge {
 
     /// Whether the old tasks of a site fail their probes, while the new ones answer.
     pub(super) fn old_side_fails(&self) -> bool {
-        self.trial.only_new_tasks_answer()
+        self.trial.only_new_tasks_answer() || self.of_probe_tasks.only_new_tasks_answer()
     }
 
     /// Returns the fault for a failed verdict.
     pub(super) fn fault(&self, reason: String) -> Fault {
+        let site = self
+            .trial
+            .failed_site()
+            .or(self.of_probe_tasks.failed_site());
         Fault {
-            service: self.trial.failed_site().unwrap_or_default().to_owned(),
+            service: site.unwrap_or_default().to_owned(),
             reason,
             kind: FaultKind::Answers,
         }

@@ -1,5 +1,7 @@
 //! A release changes a stack as a whole, or not at all.
 
+mod probe_tasks;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -364,34 +366,6 @@ fn a_migration_that_outlasts_its_release_is_named_and_goes_back_when_it_has_ende
 
     world.run_for(30 * MINUTE);
     assert_runs(&world, &shop(1));
-}
-
-#[test]
-fn a_site_that_stays_in_front_of_a_new_version_is_advised_to_restart_with_it() {
-    let mut world = deployed(14);
-    let with_api = |version: u32, restarts| {
-        let mut spec = shop(1);
-        edit(&mut spec, "shop_api", |mut api| {
-            api.task.container.image = format!("api:{version}");
-            api
-        });
-        edit(&mut spec, "shop_web", |mut web| {
-            web.depends_on[0].restart = restarts;
-            web
-        });
-        spec
-    };
-
-    let warnings = world.deploy(&with_api(2, false)).unwrap().join("\n");
-    assert!(
-        warnings.contains("visitors of shop_web reach the new shop_api"),
-        "{warnings}"
-    );
-    world.run_for(2 * MINUTE);
-
-    assert_eq!(world.deploy(&with_api(3, true)).unwrap(), [""; 0]);
-    run_until(&mut world, 3, Phase::Prove);
-    assert_eq!(world.running("shop_web").len(), 4);
 }
 
 #[test]
