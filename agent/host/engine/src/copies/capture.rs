@@ -17,7 +17,7 @@ use crate::error::{Error, Result};
 use crate::volume::{self, Volume};
 
 /// After a longer pass, so much has changed that another one before the pause is worth its time.
-pub(super) const SHORT_PASS: Duration = Duration::from_millis(500);
+const SHORT_PASS: Duration = Duration::from_millis(500);
 
 /// The pause between two syncs beside a pass.
 const SYNC_INTERVAL: Duration = Duration::from_millis(50);

@@ -2,13 +2,13 @@
 //! just before the new one starts. A rollback renames it, and so needs no room.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustix::fs::statfs;
 use spec::Timestamp;
 use spec::volume::{BEFORE_RELEASE, BEFORE_RESTORE};
 
-use super::capture::{Capture, CaptureTiming, SHORT_PASS};
+use super::capture::{Capture, CaptureTiming};
 use super::replace::Activation;
 use super::sharing::store_index;
 use super::store::{Place, StoredCopy, now, sync_file_system};
@@ -18,6 +18,10 @@ use crate::volume::{Volume, Volumes};
 
 /// The magic numbers of xfs and btrfs, on which a copy shares the blocks of its original.
 const SHARING_FILE_SYSTEMS: [u32; 2] = [0x5846_5342, 0x9123_683e];
+
+/// Only after a longer round is a second one worth its time, since it reads all of a database's
+/// changed files again.
+const LONG_ROUND: Duration = Duration::from_secs(10);
 
 impl Copies<'_> {
     /// Returns the bytes that snapshots may take, so that the volumes still have room to grow.
@@ -47,7 +51,7 @@ impl Copies<'_> {
         // After a long round, a second one takes what was written meanwhile.
         let began = Instant::now();
         self.catch_up(&mut capture)?;
-        if began.elapsed() > SHORT_PASS {
+        if began.elapsed() > LONG_ROUND {
             self.catch_up(&mut capture)?;
         }
         Ok(capture)
