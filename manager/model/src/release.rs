@@ -56,7 +56,7 @@ pub struct ProbeTask {
     /// The full name of the site's service.
     #[prost(string, tag = "1")]
     pub site: String,
-    /// The number of its revision. That is a copy of the site's, because sides consist of revisions.
+    /// The number of its revision. That is a copy of the site's, since a side has whole revisions.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// Whether the release goes on without it, because it doesn't run.

@@ -95,16 +95,17 @@ const SCALING: &str = r#"
     minictl compose scale web=1
 "#;
 
+/// `UNDONE` is the exit code of an `up` whose release has been undone.
 const TIMELINE: &str = r#"
     prints 'deployment 2 of shop began' story
     eventually prints 'web was switched off' story; prints 'web was switched on' story
 
-    code 3 env V='3; exit 5' minictl up -d --wait
+    code $UNDONE env V='3; exit 5' minictl up -d --wait
     prints 'deployment 3 of shop began' story; prints 'result: ' story
     eventually prints 'web exited with code 5' story
 
     echo 'services: {web: {healthcheck: {test: exit 1, interval: 100ms, retries: 1}}}' >../sick.yaml
-    code 3 minictl compose -f compose.yaml -f ../sick.yaml up -d --wait
+    code $UNDONE minictl compose -f compose.yaml -f ../sick.yaml up -d --wait
     eventually prints 'web became unhealthy' story
     refuses 'did you mean `web`' minictl stats --since 1h wep
 "#;
@@ -146,6 +147,7 @@ fn a_project_has_one_name_for_each_service() {
         DEBUG,
         MAINTENANCE,
         SCALING,
+        "UNDONE=1",
         TIMELINE,
         exact_name,
     ];
@@ -168,6 +170,7 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
         DEBUG,
         MAINTENANCE,
         SCALING,
+        "UNDONE=3",
         TIMELINE,
         refused_login,
     ];

@@ -420,9 +420,18 @@ fn removing_a_node_continues_when_the_leader_dies() {
         return;
     };
     // The first process of a container ignores SIGTERM, so it runs until the grace period ends.
-    let flags = "--constraint node.hostname==node4 --stop-grace-period 12s";
+    let flags = "--constraint node.labels.slow==yes --stop-grace-period 12s";
     let runs = [BUSYBOX, "sleep", "1000"];
+    let allow = |node: &str| {
+        cluster
+            .on("node1", format!("node update --label-add slow=yes {node}"))
+            .ok()
+    };
+    allow("node4");
     create(&cluster, "slow", flags, &runs).ok();
+    for node in ["node1", "node2", "node3"] {
+        allow(node);
+    }
     let leader = cluster.leader("node1");
     let mut managers = ["node1", "node2", "node3"].into_iter();
     let other = managers.find(|node| *node != leader);

@@ -244,7 +244,7 @@ impl<'a> Step<'a, '_> {
     }
 
     fn prove(&mut self, judge: &mut SiteJudge) {
-        self.give_up_probe_tasks();
+        probe_tasks::give_up_failed(self.view, &mut self.release, self.observed.now);
         match judge.judge_new_side(&self.release, self.observed.now) {
             Verdict::Ready => {}
             Verdict::Waiting(what) => return self.release.message = what,

@@ -8,10 +8,10 @@ use std::time::Duration;
 use model::http::Site;
 use model::release::{MemberRole, ProbeTask};
 use model::{Release, Service};
+use spec::Timestamp;
 use store::{Change, View};
 
 use super::members::{Request, can_have_sides};
-use super::{Step, sites};
 use crate::rollout::trial::margin_of;
 use crate::service::slots::serves;
 use crate::service::{self, Coexistence};
@@ -63,24 +63,19 @@ fn can_run_twice(view: &View, site: &Service) -> bool {
         && can_have_sides(view, &site.spec, site)
 }
 
-impl Step<'_, '_> {
-    /// Gives up the probe tasks that have ended, or are too slow. That is no fault of the release,
-    /// because their sites have not changed. These are then only judged after the switch.
-    pub(super) fn give_up_probe_tasks(&mut self) {
-        let view = self.view;
-        let is_late = self.observed.now >= self.release.phase_since + START_TIMEOUT;
-        let judged = sites::judged(view, self.known);
+/// Gives up the probe tasks that have ended, or are too slow. That is no fault of the release,
+/// because their sites have not changed. These are then only judged after the switch.
+pub(super) fn give_up_failed(view: &View, release: &mut Release, now: Timestamp) {
+    let is_late = now >= release.phase_since + START_TIMEOUT;
 
-        for probe in &mut self.release.probe_tasks {
-            let site = view.services().named(&probe.site);
-            let task = site.and_then(|site| {
-                let mut tasks = view.tasks_of(&site.id);
-                tasks.find(|task| task.revision == probe.revision)
-            });
+    for probe in &mut release.probe_tasks {
+        let site = view.services().named(&probe.site);
+        let task = site.and_then(|site| {
+            let mut tasks = view.tasks_of(&site.id);
+            tasks.find(|task| task.revision == probe.revision)
+        });
 
-            probe.is_given_up |= !judged.contains_key(&probe.site)
-                || task.is_some_and(|task| task.status.state().is_final())
-                || (is_late && !task.is_some_and(|task| serves(view, task)));
-        }
+        probe.is_given_up |= task.is_some_and(|task| task.status.state().is_final())
+            || (is_late && !task.is_some_and(|task| serves(view, task)));
     }
 }
