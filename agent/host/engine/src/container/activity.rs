@@ -20,7 +20,7 @@ const MIN_AGE: Duration = Duration::from_secs(2);
 /// The unit of the times in /proc/PID/stat, which is the same on all our architectures (`USER_HZ`).
 const TICK: Duration = Duration::from_millis(10);
 
-/// The data of a younger container is not examined, because nobody is about to stop it.
+/// Only older containers have their data examined, because the wait for a port lasts a minute.
 const MIN_AGE_FOR_DATA: Duration = Duration::from_secs(30);
 /// Data with more files than this counts as changed, because reading all would take too long.
 const MAX_EXAMINED_FILES: usize = 10_000;
