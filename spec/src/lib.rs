@@ -19,7 +19,6 @@
 #![forbid(unsafe_code)]
 
 pub mod age;
-pub mod backup;
 pub mod container;
 pub mod copy;
 pub mod detach;
@@ -33,9 +32,7 @@ pub mod fields;
 pub mod filter;
 pub mod health;
 pub mod limit;
-pub mod lineage;
 pub mod log;
-pub mod merge;
 pub mod mode;
 pub mod moment;
 pub mod mount;
@@ -43,7 +40,6 @@ pub mod network;
 pub mod network_driver;
 pub mod own_ports;
 pub mod port;
-pub mod provenance;
 pub mod resources;
 pub mod restart;
 pub mod schedule;
@@ -52,14 +48,12 @@ pub mod share;
 pub mod shell_words;
 pub mod signal;
 pub mod size;
-pub mod stop;
 pub mod subnet;
 pub mod suggest;
 pub mod timestamp;
 pub mod units;
 pub mod user;
 pub mod volume;
-pub mod writer;
 
 pub use container::ContainerConfig;
 pub use error::ParseError;
@@ -79,7 +73,6 @@ macro_rules! into_message {
 
 into_message!(
     ParseError,
-    backup::BackupError,
     container::ConfigError,
     fields::FieldError,
     filter::FilterError,

@@ -7,7 +7,7 @@ use api::v1::DeployStackReply;
 use compose::{Project, Request};
 use engine::{Image, Reference};
 use model::{Platform, ServiceSpec, StackSpec};
-use spec::merge::Files;
+use safeguards::merge::Files;
 
 use crate::error::Error;
 

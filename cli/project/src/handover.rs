@@ -3,7 +3,7 @@
 
 use compose::{Project, Service};
 use engine::Container;
-use spec::writer::{Conflict, Verdict, judge};
+use safeguards::writer::{Conflict, Verdict, judge};
 
 use crate::error::{Error, Result};
 use crate::labels;

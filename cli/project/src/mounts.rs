@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use compose::{Project, Service};
 use engine::{Container, ErrorKind, MountKind};
-use spec::merge::below;
+use safeguards::merge::below;
+use safeguards::writer::{Conflict, Verdict, WriteAccess, judge};
 use spec::mount::change::DataMount;
 use spec::mount::normal;
-use spec::writer::{Conflict, Verdict, WriteAccess, judge};
 
 use crate::error::{Error, Result};
 use crate::runner::{Runner, has_files};

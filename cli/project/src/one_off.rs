@@ -4,10 +4,10 @@ use std::time::SystemTime;
 
 use compose::{Project, Service};
 use engine::{Container, RunSpec};
+use safeguards::writer::WriteAccess;
 use spec::mount::{MountSource, MountSpec};
 use spec::network::NetworkAttach;
 use spec::restart::RestartPolicy;
-use spec::writer::WriteAccess;
 
 use crate::error::Result;
 use crate::labels::of_service;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::{Container, State, Volume};
 use model::DependencyCondition::CompletedSuccessfully;
-use spec::provenance::Provenance;
+use safeguards::provenance::Provenance;
 use sys::error::chain;
 
 use crate::error::Result;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use compose::{Project, SentFiles};
 use engine::merge::{self, WritableCopy};
-use spec::merge::name_some;
+use safeguards::merge::name_some;
 use sys::lock::{self, Lock};
 
 use crate::error::{Error, Result};

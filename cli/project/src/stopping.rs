@@ -1,5 +1,5 @@
 //! The one way in which a project stops a container: withdraw it, drain it, run its `pre_stop`
-//! hooks, signal it, kill it. [`spec::stop`] decides how long each step takes.
+//! hooks, signal it, kill it. [`safeguards::stop`] decides how long each step takes.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -11,9 +11,9 @@ use engine::{
 };
 use jiff::Timestamp;
 use model::DependencyCondition;
+use safeguards::stop::{AWAITS_TRANSFERS, Drain, DrainStep, Loss, OVERTIME};
 use spec::duration::rough;
 use spec::network::NetworkAttach;
-use spec::stop::{AWAITS_TRANSFERS, Drain, DrainStep, Loss, OVERTIME};
 
 use crate::error::{Error, Result};
 use crate::labels;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use compose::{Project, Service};
 use model::MountKind;
-use spec::writer::{Owner, WriteAccess, Writer};
+use safeguards::writer::{Owner, WriteAccess, Writer};
 
 use crate::desired::has_volumes_from;
 

@@ -12,10 +12,10 @@ use std::path::{Component, Path, PathBuf};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
+pub use safeguards::merge::below;
+use safeguards::merge::{self, COMPARED_MODE, Files};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-pub use spec::merge::below;
-use spec::merge::{self, COMPARED_MODE, Files};
 use sys::error::at;
 use sys::files::if_there;
 use sys::root::{Links, Root};

@@ -2,8 +2,8 @@
 
 use console::instant::{age, time};
 use console::warn;
+use safeguards::backup::Backup;
 use serde_json::{Value, json};
-use spec::backup::Backup;
 use spec::units::decimal;
 
 use crate::failure::{Failure, print};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use jiff::Zoned;
+use safeguards::backup::{BackupSelector, LATEST, SafetyOverride};
 use spec::Timestamp;
-use spec::backup::{BackupSelector, LATEST, SafetyOverride};
 
 use crate::failure::Failure;
 use crate::output::age::parse_moment;

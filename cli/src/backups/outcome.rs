@@ -4,7 +4,7 @@ use client::Client;
 use console::instant::time;
 use console::warn;
 use model::VolumeRequest;
-use spec::backup::{
+use safeguards::backup::{
     Backup, BackupJob, BackupProblem, BackupSubject, Cause, Outcome, SafetyOverride,
 };
 use spec::units::decimal;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use safeguards::backup::{BackupSubject, History, Repository};
 use spec::Timestamp;
-use spec::backup::{BackupSubject, History, Repository};
 
 use crate::volume::{BackupHistory, BackupPolicy};
 use crate::{Meta, SecretSpec};
@@ -70,8 +70,8 @@ pub struct Cluster {
     /// The passwords of its earlier backups, oldest first. Those backups may still exist.
     #[prost(string, repeated, tag = "31")]
     pub former_passwords: Vec<String>,
-    /// The [digests](spec::backup::Keys::digest) of the passwords and S3 keys that the backups of
-    /// volumes have had, oldest first. Stacks and workers may still know them.
+    /// The [digests](safeguards::backup::Keys::digest) of the passwords and S3 keys that the
+    /// backups of volumes have had, oldest first. Stacks and workers may still know them.
     #[prost(string, repeated, tag = "32")]
     pub volume_key_digests: Vec<String>,
 }
@@ -220,7 +220,7 @@ const DEFAULT_LIFE_S: u64 = 90 * 24 * 3600;
 impl Cluster {
     /// Returns the ID under which its own backups are written.
     pub fn backup_owner(&self) -> String {
-        spec::backup::owner_id(&[&self.id, &self.incarnation])
+        safeguards::backup::owner_id(&[&self.id, &self.incarnation])
     }
 
     /// Replaces the settings, but keeps those that an earlier `minictl` doesn't know. Certificates

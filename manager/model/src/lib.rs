@@ -103,7 +103,7 @@ pub use service::{
 };
 pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
-pub use spec::{Timestamp, stop};
+pub use spec::Timestamp;
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec, StartMode};
 pub use storage::{NodeStorage, ProjectSite};
 pub use suspension::{KeptContainer, Suspension, SuspensionKind};

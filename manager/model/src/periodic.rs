@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use safeguards::backup::{BackupJob, BackupSubject, History, Plan};
 use spec::Timestamp;
-use spec::backup::{BackupJob, BackupSubject, History, Plan};
 
 use crate::volume::StoredAttempt;
 

@@ -456,7 +456,7 @@ pub struct EndpointSpec {
 }
 
 impl EndpointSpec {
-    /// The limit for the drain of a task; `None` for the defaults of [`spec::stop`].
+    /// The limit for the drain of a task; `None` for the defaults of [`safeguards::stop`].
     pub fn drain_timeout(&self) -> Option<std::time::Duration> {
         self.drain_ms.map(std::time::Duration::from_millis)
     }

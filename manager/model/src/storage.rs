@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use spec::writer::Owner;
+use safeguards::writer::Owner;
 
 use crate::Node;
 use crate::http::{self, Site};

@@ -109,7 +109,7 @@ pub struct Task {
     pub resumes: Option<crate::KeptContainer>,
 }
 
-/// What a node needs from the managers to apply [`spec::stop`] to a task.
+/// What a node needs from the managers to apply [`safeguards::stop`] to a task.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
 #[prost(prost_path = "crate::wire")]
 pub struct StopPolicy {

@@ -68,7 +68,7 @@ pub(crate) fn waits_for_transfers(
     waited: Duration,
 ) -> bool {
     let drain_timeout = service.spec.endpoint.drain_ms.map(Duration::from_millis);
-    acks.has_transfers(&task.id) && spec::stop::waits_for_transfers(drain_timeout, waited)
+    acks.has_transfers(&task.id) && safeguards::stop::waits_for_transfers(drain_timeout, waited)
 }
 
 /// The message about nodes that need long to program a change; empty if there are none.

@@ -2,8 +2,8 @@
 
 use std::time::SystemTime;
 
+use safeguards::backup::{History, Verification};
 use spec::Timestamp;
-use spec::backup::{History, Verification};
 
 /// Formats an instant, such as `2026-01-02T03:04:05Z`.
 pub fn time(instant: Timestamp) -> String {

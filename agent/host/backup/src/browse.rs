@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use rustic_core::repofile::{Node, NodeType};
 use rustic_core::{DataId, TreeId};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
-use spec::backup::{Backup, BackupSelector, Destination, History};
+use safeguards::backup::{Backup, BackupSelector, Destination, History};
 use sys::error::at;
 use tar::{EntryType, Header};
 

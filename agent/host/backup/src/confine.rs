@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use runtime::sandbox::{self, Access, Role, Sandbox, SharedPath};
-use spec::backup::{Action, Location, Repository, RepositoryRequest, permit};
+use safeguards::backup::{Action, Location, Repository, RepositoryRequest, permit};
 use sys::files::if_there;
 
 use crate::directory::Directory;

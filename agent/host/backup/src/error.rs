@@ -3,7 +3,7 @@
 use std::io;
 
 use rustic_core::RusticError;
-use spec::backup::{Cause, Failure};
+use safeguards::backup::{Cause, Failure};
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -12,7 +12,7 @@ pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 pub enum Error {
     /// The location or the keys are invalid.
     #[error(transparent)]
-    Invalid(#[from] spec::backup::BackupError),
+    Invalid(#[from] safeguards::backup::BackupError),
     /// No key of the repository fits.
     #[error("wrong password: use the one with which the first backup was made")]
     WrongPassword,

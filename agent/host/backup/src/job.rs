@@ -2,7 +2,7 @@
 
 use rustic_core::repofile::SnapshotFile;
 use rustic_core::{FileType, Id};
-use spec::backup::{
+use safeguards::backup::{
     Action, Backup, BackupSelector, History, Outcome, Report, Repository, RepositoryRequest,
     choose, permit,
 };

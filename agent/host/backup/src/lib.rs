@@ -7,7 +7,7 @@
 //! skipped a file is not stored, and a restore checks every block and fails if it can't set an
 //! owner. A [job](run) runs in a process of its own, because the library starts many threads and
 //! may panic. That process sees only the files of its job. The rules that need no repository are in
-//! [`spec::backup`].
+//! [`safeguards::backup`].
 //!
 //! Besides restic's files, a repository has these, which restic ignores:
 //!

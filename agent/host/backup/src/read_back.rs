@@ -1,7 +1,7 @@
 //! Reads a repository back, to find damage before a restore does. It changes nothing.
 
 use rustic_core::{FileType, Id};
-use spec::backup::{PARTS, Report, RepositoryRequest};
+use safeguards::backup::{PARTS, Report, RepositoryRequest};
 
 use crate::error::{Error, Result};
 use crate::repository::{Listing, Repository};

@@ -7,7 +7,7 @@ use rustic_core::{
     ConfigOptions, Credentials, FileType, Id, KeyOptions, OpenStatus, ReadBackend,
     RepositoryBackends, RepositoryOptions, WriteBackend,
 };
-use spec::backup::{Backup, Cause, Destination, Keys, Location};
+use safeguards::backup::{Backup, Cause, Destination, Keys, Location};
 use sys::parallel::at_most;
 
 use crate::directory::Directory;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use mirror::{Attributes, Change, Special};
 use rustic_core::repofile::{BlobType, Metadata, Node, NodeType, SnapshotFile};
 use rustic_core::{DataId, FileType, Id, TreeId};
-use spec::backup::{Backup, Cause, Failure, Restore};
+use safeguards::backup::{Backup, Cause, Failure, Restore};
 use sys::parallel::at_most;
 
 use crate::error::{Error, Result};

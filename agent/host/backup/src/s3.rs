@@ -8,7 +8,7 @@ use bytes::Bytes;
 use reqwest::{Client, RequestBuilder, StatusCode, header, redirect};
 use rusty_s3::actions::ListObjectsV2;
 use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
-use spec::backup::Keys;
+use safeguards::backup::Keys;
 use tokio::runtime::Runtime;
 
 use crate::storage::{MAX_FILE_BYTES, Storage, check_listing};

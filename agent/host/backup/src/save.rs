@@ -7,7 +7,7 @@ use rustic_core::jiff::Timestamp;
 use rustic_core::jiff::tz::TimeZone;
 use rustic_core::repofile::SnapshotFile;
 use rustic_core::{BackupOptions, PruneOptions, SnapshotOptions};
-use spec::backup::{
+use safeguards::backup::{
     Backup, Report, RepositoryRequest, SafetyOverride, SaveRequest, expired, permit, shrunk_from,
 };
 use sys::files::if_there;

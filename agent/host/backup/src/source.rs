@@ -8,7 +8,7 @@ use rustic_core::{
     Excludes, LocalSource, LocalSourceFilterOptions, LocalSourceSaveOptions, ReadSource,
     ReadSourceEntry, RusticResult, TimeOption,
 };
-use spec::backup::Directory;
+use safeguards::backup::Directory;
 
 /// The directory of a backup that has the volume's files.
 pub(crate) const DATA: &str = "_data";

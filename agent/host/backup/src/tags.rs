@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use rustic_core::StringList;
 use rustic_core::repofile::SnapshotFile;
+use safeguards::backup::Backup;
+use safeguards::provenance::Provenance;
 use spec::Timestamp;
-use spec::backup::Backup;
-use spec::provenance::Provenance;
 
 const VOLUME: &str = "volume:";
 const NUMBER: &str = "number:";

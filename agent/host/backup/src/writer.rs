@@ -6,7 +6,7 @@
 use std::io;
 
 use bytes::Bytes;
-use spec::backup::{Backup, Cause, Failure};
+use safeguards::backup::{Backup, Cause, Failure};
 
 use crate::error::Result;
 use crate::storage::Storage;

@@ -110,7 +110,7 @@ pub enum Error {
         /// The ID of the volume.
         volume_id: String,
         /// The reason for the failure.
-        failure: spec::backup::Failure,
+        failure: safeguards::backup::Failure,
     },
     /// The container's first process could not be executed.
     #[error("can't start container {container}: {message}")]

@@ -135,7 +135,7 @@
 //! | What if the image has a link or a file where something is mounted? | `rootfs/mount_points.rs`, `runtime/src/safefs.rs` |
 //! | Who completes a change of a running container whose command was killed? | `container/lifecycle/change.rs` |
 //! | What is the state of a container, and who finishes a stop whose command was killed? | `record/lifecycle/`, `container/lifecycle/operation.rs` |
-//! | Who may write to a volume? | `volume/writers.rs`, `spec/src/writer.rs` |
+//! | Who may write to a volume? | `volume/writers.rs`, `safeguards/src/writer.rs` |
 //! | Which fields do `inspect` and Docker's API show? | `docker/` |
 //! | What does AppArmor forbid? | `isolation/mini-default.apparmor`, loaded by `isolation/apparmor.rs` |
 //! | How does `cp` stay inside the container? | `container/files/`, `images/src/layer/extract.rs` |

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_SOCK_DIAG;
-use spec::stop::Connection;
+use safeguards::stop::Connection;
 
 use crate::netlink::{receive, split_message};
 use crate::netns::Netns;

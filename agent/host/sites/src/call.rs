@@ -39,7 +39,7 @@ impl Call {
         if let Some(id) = &self.leaving {
             // A proxy that doesn't answer has no pages to wait for.
             let _ = timeout(
-                model::stop::page_time(true),
+                safeguards::stop::page_time(true),
                 wait_for_pages(&proxy_socket, id),
             )
             .await;

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use engine::{Container, Engine};
-use model::stop::waits_for_transfers;
+use safeguards::stop::waits_for_transfers;
 
 use crate::trial::counters;
 

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use model::{EndpointRole, stop};
+use model::EndpointRole;
+use safeguards::stop;
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -15,11 +15,11 @@ use std::path::{Path, PathBuf};
 use engine::copies::{CancelOnDrop, Cancellation};
 use engine::{Config, Digest, Engine};
 use model::ClusterImage;
-use server::backup::{self, Repositories};
-use spec::backup::{
+use safeguards::backup::{
     Action, Backup, BackupSelector, Cause, Directory, Failure, Outcome, Repository,
     RepositoryRequest, Restore, SafetyOverride, SaveRequest,
 };
+use server::backup::{self, Repositories};
 use store::State;
 use sys::error::{at, chain};
 use sys::lock::{self, Lock};

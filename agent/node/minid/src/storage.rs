@@ -11,7 +11,7 @@ use api::v1::{StorageQuery, StorageReport};
 use engine::{Config, Engine};
 use model::volume::VolumeWriter;
 use model::{NodeStorage, ProjectSite};
-use spec::writer::Owner;
+use safeguards::writer::Owner;
 use tokio::sync::watch;
 
 /// The time between two scans without a new query.

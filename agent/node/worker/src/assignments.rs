@@ -9,7 +9,7 @@ use api::v1::assignment::Object;
 use api::v1::assignment_key::Kind;
 use api::v1::{Assignment, AssignmentKey};
 use model::{Config, EndpointState, Network, PublishMode, Revision, Slice, Task, TaskSpec};
-use spec::stop::DRAIN_TIMEOUT;
+use safeguards::stop::DRAIN_TIMEOUT;
 
 use crate::assigned_task::{AssignedTask, is_named, is_of_every_node};
 use crate::drain::StopPlan;

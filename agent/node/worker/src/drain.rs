@@ -1,11 +1,12 @@
-//! Carries out [`spec::stop`] for a task: waits for its connections, and says when it is killed.
+//! Carries out [`safeguards::stop`] for a task: waits for its connections, and says when it is
+//! killed.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use model::{Hook, StopPolicy};
+use safeguards::stop::{Drain, DrainStep, Loss, OVERTIME, Program, Traffic, page_time};
 use spec::Timestamp;
-use spec::stop::{Drain, DrainStep, Loss, OVERTIME, Program, Traffic, page_time};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 

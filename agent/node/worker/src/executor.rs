@@ -13,8 +13,8 @@ use api::v1::{
 };
 use bytes::Bytes;
 use model::{Listening, TaskAddress};
+use safeguards::stop::{Program, Traffic};
 use spec::Timestamp;
-use spec::stop::{Program, Traffic};
 use tokio::sync::mpsc;
 use tokio::sync::oneshot;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::volume::{BackupPolicy, DrillPolicy, ReplicationPolicy, Retention};
 use model::{ContainerSpec, ServiceSpec, VolumePolicy};
-use spec::backup::{Keys, Location};
+use safeguards::backup::{Keys, Location};
 use spec::schedule::Schedule;
 use spec::volume::{
     AFTER_SNAPSHOT_LABEL, BEFORE_SNAPSHOT_LABEL, MAX_PAUSE_LABEL, RELEASE_SNAPSHOTS_LABEL,

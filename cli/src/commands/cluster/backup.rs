@@ -8,7 +8,7 @@ use client::Client;
 use console::{print_error, warn};
 use model::volume::{Retention, StoredOverride};
 use model::{ClusterBackups, OperationKind, VolumeRequest};
-use spec::backup::{BackupJob, BackupSubject, SafetyOverride};
+use safeguards::backup::{BackupJob, BackupSubject, SafetyOverride};
 use spec::schedule::Schedule;
 use sys::files::{Draft, Durable};
 

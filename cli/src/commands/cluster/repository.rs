@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use model::volume::{BackupPolicy, Retention};
 use model::{ClusterBackups, SecretSpec};
-use spec::backup::{BackupSubject, Keys, Location};
+use safeguards::backup::{BackupSubject, Keys, Location};
 
 use crate::failure::Failure;
 

@@ -6,7 +6,7 @@ use api::v1::restore_request::OldNodes as Requested;
 use api::v1::{InitReply, InitRequest, RestoreReply, RestoreRequest};
 use console::instant::{age, time};
 use console::{print_error, warn};
-use spec::backup::{Backup, LATEST};
+use safeguards::backup::{Backup, LATEST};
 
 use super::init::{AddressArgs, OLD_TASKS_WARNING, init_message};
 use super::recovery;

@@ -10,7 +10,7 @@ pub(crate) fn restart(args: RestartArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     for_each(&args.containers, |name| {
         sites::await_transfers(&engine, name, args.time, || {
-            console::warn(&format!("{name} {}", spec::stop::AWAITS_TRANSFERS));
+            console::warn(&format!("{name} {}", safeguards::stop::AWAITS_TRANSFERS));
         });
 
         let losses = engine

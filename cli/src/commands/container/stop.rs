@@ -1,7 +1,7 @@
 //! `minictl stop`: the stop signal, then SIGKILL when the time is over.
 
 use engine::Engine;
-use spec::stop::Loss;
+use safeguards::stop::Loss;
 
 use super::each::at_once;
 use crate::arguments::container::lifecycle::StopArgs;

@@ -2,7 +2,7 @@
 
 use engine::copies::Cancellation;
 use model::{OperationKind, VolumeRequest};
-use spec::backup::{BackupJob, BackupSubject};
+use safeguards::backup::{BackupJob, BackupSubject};
 
 use super::cluster;
 use crate::arguments::volume::backups::DrillArgs;

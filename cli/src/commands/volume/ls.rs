@@ -6,9 +6,9 @@ use console::order::natural;
 use console::warn;
 use engine::docker::volume::{FILTERS, labels, matching};
 use engine::{Engine, Volume};
+use safeguards::backup::History;
 use serde_json::{Value, json};
 use spec::Timestamp;
-use spec::backup::History;
 use spec::units::decimal;
 
 use super::cluster;

@@ -8,7 +8,7 @@ use engine::{Engine, ErrorKind, Volume};
 use jiff::Timestamp;
 use model::OperationKind;
 use remote::Caller;
-use spec::backup::{BackupSelector, Destination, Keys, Location, RetentionPolicy};
+use safeguards::backup::{BackupSelector, Destination, Keys, Location, RetentionPolicy};
 
 use super::cluster;
 use crate::arguments::volume::backups::RepositoryArgs;

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use model::{OperationKind, VolumeRequest};
 use project::labels;
 use remote::Caller;
-use spec::backup::BackupSelector;
+use safeguards::backup::BackupSelector;
 
 use super::cluster;
 use super::repository::existing_or_new;

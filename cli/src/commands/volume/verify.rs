@@ -2,7 +2,7 @@
 
 use engine::copies::Cancellation;
 use model::OperationKind;
-use spec::backup::{BackupJob, BackupSubject, PARTS};
+use safeguards::backup::{BackupJob, BackupSubject, PARTS};
 
 use super::cluster;
 use crate::arguments::volume::backups::VerifyArgs;

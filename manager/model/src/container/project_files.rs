@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use spec::merge::FilesVersion;
+use safeguards::merge::FilesVersion;
 
 /// A file or directory of a project that a mount shows.
 ///

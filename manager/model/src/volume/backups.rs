@@ -1,7 +1,7 @@
-//! The stored forms of the types of [`spec::backup`], which documents their fields.
+//! The stored forms of the types of [`safeguards::backup`], which documents their fields.
 
+use safeguards::backup::{Attempt, Backup, Cause, Failure, History, Outcome, Report, Verification};
 use spec::Timestamp;
-use spec::backup::{Attempt, Backup, Cause, Failure, History, Outcome, Report, Verification};
 
 use super::provenance::StoredProvenance;
 

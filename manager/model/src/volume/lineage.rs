@@ -1,6 +1,6 @@
-//! The stored forms of [`spec::lineage`].
+//! The stored forms of [`safeguards::lineage`].
 
-use spec::lineage::{Lineage, Mark};
+use safeguards::lineage::{Lineage, Mark};
 
 /// The stored form of [`Mark`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]

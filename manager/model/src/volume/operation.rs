@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use safeguards::backup::{BackupJob, SafetyOverride};
 use spec::Timestamp;
-use spec::backup::{BackupJob, SafetyOverride};
 
 use super::backups::{BackupResult, StoredBackup};
 use crate::Meta;

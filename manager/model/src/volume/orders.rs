@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use safeguards::backup::BackupSelector;
+use safeguards::lineage::{Lineage, Relation};
 use spec::Timestamp;
-use spec::backup::BackupSelector;
-use spec::lineage::{Lineage, Relation};
 
 use super::backups::BackupHistory;
 use super::lineage::{StoredLineage, StoredMark};
@@ -186,7 +186,7 @@ pub struct BackupAccess {
     pub drill_task_ids: Vec<String>,
 }
 
-/// The stored form of [`spec::backup::Nested`].
+/// The stored form of [`safeguards::backup::Nested`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct NestedMount {
     /// Where containers see it, relative to the named volume.

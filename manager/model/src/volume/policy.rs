@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use spec::backup::{Destination, Drill, Plan, RetentionPolicy};
+use safeguards::backup::{Destination, Drill, Plan, RetentionPolicy};
 
 use crate::SecretSpec;
 
@@ -41,13 +41,13 @@ pub struct ReplicationPolicy {
 /// Scheduled backups of a volume.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct BackupPolicy {
-    /// A [`spec::backup::Location`].
+    /// A [`safeguards::backup::Location`].
     #[prost(string, tag = "1")]
     pub to: String,
     /// A [`spec::schedule::Schedule`].
     #[prost(string, tag = "2")]
     pub schedule: String,
-    /// The name of the secret with the [`spec::backup::Keys`].
+    /// The name of the secret with the [`safeguards::backup::Keys`].
     #[prost(string, tag = "3")]
     pub secret: String,
     /// The rules for which backups are kept.

@@ -1,7 +1,7 @@
-//! The stored form of [`spec::provenance`], and the jobs that run again because of it.
+//! The stored form of [`safeguards::provenance`], and the jobs that run again because of it.
 
+use safeguards::provenance::Provenance;
 use spec::Timestamp;
-use spec::provenance::Provenance;
 
 /// The stored form of [`Provenance`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]

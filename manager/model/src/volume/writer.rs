@@ -1,6 +1,6 @@
 //! The services that write to volumes.
 
-use spec::writer::{Owner, Writer};
+use safeguards::writer::{Owner, Writer};
 
 /// A service that writes to a volume: the stored form of a [`Writer`].
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
@@ -43,7 +43,7 @@ impl VolumeWriter {
         }
     }
 
-    /// Returns the writer in the form that [`spec::writer::judge`] takes.
+    /// Returns the writer in the form that [`safeguards::writer::judge`] takes.
     pub fn writer(&self) -> Writer {
         let owner = match (&self.stack, &self.project) {
             (Some(stack), _) => Owner::Stack(stack.clone()),

@@ -8,7 +8,7 @@ use model::{
     DataAccess, DataClaim, MountKind, MountSpec, Node, NodeState, STACK_LABEL, Service,
     ServiceSpec, StackSpec, UpdateOrder,
 };
-use spec::merge::below;
+use safeguards::merge::below;
 use spec::mount::change::DataMount;
 use store::View;
 

@@ -1,6 +1,6 @@
-//! Which services may write to a volume. The rule is [`spec::writer::judge`], and the engine of a
-//! node applies it to every container that it starts. The managers tell it about each task, and
-//! apply the rule earlier: to a new specification, and before they place a task.
+//! Which services may write to a volume. The rule is [`safeguards::writer::judge`], and the engine
+//! of a node applies it to every container that it starts. The managers tell it about each task,
+//! and apply the rule earlier: to a new specification, and before they place a task.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::error::DataError;
 use model::volume::VolumeWriter;
 use model::{MountKind, STACK_LABEL, Service, ServiceSpec, Task, TaskSpec, TaskState};
-use spec::writer::{Conflict, Owner, Verdict, Writer, judge};
+use safeguards::writer::{Conflict, Owner, Verdict, Writer, judge};
 use store::View;
 
 use super::storage::{new_sources, slots_of};

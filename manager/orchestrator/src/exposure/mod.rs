@@ -11,7 +11,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use model::{Cluster, ClusterBackups, Exposure, Service};
-use spec::backup::Keys;
+use safeguards::backup::Keys;
 use store::change::Action;
 use store::{Change, Kind, View};
 

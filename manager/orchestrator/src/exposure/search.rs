@@ -4,7 +4,7 @@ use std::fmt;
 
 use model::{Cluster, ClusterBackups, Config, Secret, SecretSpec, ServiceSpec, TaskSpec, http};
 use prost::Message;
-use spec::backup::{Keys, Location};
+use safeguards::backup::{Keys, Location};
 use store::View;
 
 /// A key of this length is found anywhere in a text. A shorter one is only found as a whole value,

@@ -1,5 +1,5 @@
-//! Which tasks may run on after they were told to stop: to finish their work (see [`spec::stop`]),
-//! or as the reserve of a site (`keep-old`). Their nodes carry that out.
+//! Which tasks may run on after they were told to stop: to finish their work (see
+//! [`safeguards::stop`]), or as the reserve of a site (`keep-old`). Their nodes carry that out.
 
 use std::time::Duration;
 

@@ -110,7 +110,7 @@ pub(crate) fn awaited_jobs<'a>(view: &'a View, owners: &[&Service]) -> Vec<&'a S
 pub(crate) fn job_id(job: &Service) -> String {
     let mut task = job.spec.task.clone();
     task.container.registry_auth = None;
-    spec::provenance::job_id(&job.spec.name, &task.encode_to_vec())
+    safeguards::provenance::job_id(&job.spec.name, &task.encode_to_vec())
 }
 
 /// Returns the name of a service that has to work before a job can run again.

@@ -61,7 +61,7 @@ pub(super) fn continue_rollout<'a>(
         let note = match stage {
             Stage::Begun(since) if since + SLOW_AFTER <= draft.now => blocker(kept),
             Stage::Leaving(_) if draft.postponed_since(kept.slot).is_some() => {
-                format!("the old task {}", spec::stop::AWAITS_TRANSFERS)
+                format!("the old task {}", safeguards::stop::AWAITS_TRANSFERS)
             }
             Stage::Leaving(_) => {
                 drain::slow_nodes_message(&draft.slow_nodes(draft.waits_for(kept.slot).into_iter()))

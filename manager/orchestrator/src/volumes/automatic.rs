@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::obstacle::Obstacle;
 use model::volume::{BackupHistory, FormerNode, LEASE, LocalCopies, ReplicationPolicy};
 use model::{DataClaim, OperationKind, Volume, VolumeOperation, VolumeRequest};
+use safeguards::backup::History;
 use spec::Timestamp;
-use spec::backup::History;
 use spec::duration::rough;
 use store::{Change, View};
 

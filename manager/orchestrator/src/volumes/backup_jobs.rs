@@ -1,8 +1,8 @@
 //! Begins the backups, checks and drills that are due.
 
 use model::{OperationKind, Volume, VolumeOperation, VolumeRequest};
+use safeguards::backup::{BackupJob, History};
 use spec::Timestamp;
-use spec::backup::{BackupJob, History};
 use store::View;
 
 use super::group::{is_up, operations_on};

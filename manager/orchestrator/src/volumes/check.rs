@@ -6,7 +6,7 @@ use model::volume::{BackupPolicy, LEASE, ReplicationPolicy};
 use model::{
     ClusterBackups, MountKind, MountSpec, SecretSpec, ServiceMode, ServiceSpec, UpdateOrder,
 };
-use spec::backup::{BackupSubject, Keys, Location, left_out};
+use safeguards::backup::{BackupSubject, Keys, Location, left_out};
 use spec::duration::rough;
 use spec::schedule::Schedule;
 use store::View;
@@ -54,7 +54,7 @@ pub(crate) enum PolicyError {
     #[error(transparent)]
     Schedule(#[from] spec::schedule::ScheduleError),
     #[error(transparent)]
-    Backup(#[from] spec::backup::BackupError),
+    Backup(#[from] safeguards::backup::BackupError),
 }
 
 pub(crate) fn check(

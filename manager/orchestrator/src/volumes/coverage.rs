@@ -1,9 +1,9 @@
-//! Applies the rule for what a backup contains, [`spec::backup::nested`], to services.
+//! Applies the rule for what a backup contains, [`safeguards::backup::nested`], to services.
 
 use std::path::{Path, PathBuf};
 
 use model::{MountKind, MountSpec, Service, Volume, anonymous_volume};
-use spec::backup::{Content, UncoveredMounts, WrittenMount};
+use safeguards::backup::{Content, UncoveredMounts, WrittenMount};
 use spec::mount::normal;
 use spec::volume::TARGET_LABEL;
 use store::View;
@@ -28,7 +28,7 @@ pub(super) fn nested<'a>(
     let mut found: Vec<Nested<'a>> = Vec::new();
     for user in Group::around(view, volume).users {
         let mounts = written_mounts(view, user.service, user.slot);
-        for one in spec::backup::nested(&mounts, &volume.name, without) {
+        for one in safeguards::backup::nested(&mounts, &volume.name, without) {
             if let Some(inner) = on_node(view, &one.volume, &volume.node_id)
                 && found.iter().all(|known| known.path != one.path)
             {
@@ -52,7 +52,7 @@ pub(super) fn left_out(
     let own = of_service(service);
     own.values().find(|policy| policy.backup.is_some())?;
     let slot = u64::from(!service.spec.is_global());
-    spec::backup::left_out(&written_mounts(view, service, slot), |name| {
+    safeguards::backup::left_out(&written_mounts(view, service, slot), |name| {
         let of_others = || {
             view.volumes_named(name)
                 .find_map(|volume| policies.backup(volume))

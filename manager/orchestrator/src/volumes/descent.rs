@@ -6,7 +6,7 @@
 
 use model::volume::{LocalCopies, StoredMark};
 use model::{Service, Volume};
-use spec::lineage::{Lineage, Relation};
+use safeguards::lineage::{Lineage, Relation};
 use store::View;
 
 use crate::data;

@@ -9,7 +9,7 @@ use model::volume::{
     ReplicationPolicy, Retirement, StandbyImage, StepOrder, StoredLineage, VolumePeer,
 };
 use model::{ClaimState, ContainerSpec, Service, Volume, VolumeOperation, VolumeOrders};
-use spec::lineage::Relation;
+use safeguards::lineage::Relation;
 use store::View;
 
 use super::coverage::nested;

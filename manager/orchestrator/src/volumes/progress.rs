@@ -9,8 +9,8 @@ use model::OperationKind::{Backup, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, LocalCopies};
 use model::{DataClaim, Service, StepReport, TaskState, Volume, VolumeOperation};
+use safeguards::backup::{Cause, Failure, History, Report};
 use spec::Timestamp;
-use spec::backup::{Cause, Failure, History, Report};
 use store::{Change, View};
 
 use super::group::{Group, has_broken_disk, is_up};

@@ -1,10 +1,10 @@
-//! Decides which [record](spec::provenance) a volume gets, and compares the record of restored
-//! files with the stack that is to run on them.
+//! Decides which [record](safeguards::provenance) a volume gets, and compares the record of
+//! restored files with the stack that is to run on them.
 
 use model::volume::ProvenanceOrder;
 use model::{Deployment, OperationPhase, Service, Volume, VolumeOperation};
+use safeguards::provenance::Provenance;
 use spec::Timestamp;
-use spec::provenance::Provenance;
 use store::{Change, View};
 
 use super::group::relocation_of;

@@ -18,8 +18,8 @@ use model::{
     ClaimState, DataClaim, MountSpec, OperationKind, Service, Volume, VolumeOperation,
     VolumeRequest, anonymous_volume,
 };
+use safeguards::backup::{History, LATEST};
 use spec::Timestamp;
-use spec::backup::{History, LATEST};
 use spec::mount::normal;
 use store::{Change, View};
 
@@ -328,7 +328,7 @@ fn global_user<'a>(view: &'a View, volume: &Volume) -> Option<&'a Service> {
 
 /// Lets a volume write its backups under a new ID, which the restore with `operation_id` gives it.
 pub(super) fn become_other_writer(volume: &mut Volume, operation_id: &str, now: Timestamp) {
-    volume.new_backup_owner = Some(spec::backup::owner_id(&[operation_id]));
+    volume.new_backup_owner = Some(safeguards::backup::owner_id(&[operation_id]));
     volume.backups = BackupHistory::new(volume.backups.to.clone(), History::since(now));
 }
 

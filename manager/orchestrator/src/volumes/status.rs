@@ -5,8 +5,8 @@ use std::time::Duration;
 use model::periodic::PeriodicJob;
 use model::volume::{BackupPolicy, Direction, Inheritance, ReplicationPolicy};
 use model::{Node, STACK_LABEL, Service, Volume};
+use safeguards::backup::{BackupSubject, History};
 use spec::Timestamp;
-use spec::backup::{BackupSubject, History};
 use spec::duration::rough;
 use store::View;
 

@@ -7,8 +7,8 @@ use model::{
     ClaimState, DataClaim, MountKind, MountSpec, Node, NodeState, OperationKind, Replicated,
     Service, ServiceMode, Volume, VolumePolicy, VolumeRequest,
 };
+use safeguards::backup::History;
 use spec::Timestamp;
-use spec::backup::History;
 use store::{Change, View};
 
 use super::{DataWithoutBackups, reconcile, recover};

@@ -4,7 +4,7 @@
 use model::Cluster;
 use model::volume::BackupHistory;
 use orchestrator::volumes::{self, DataWithoutBackups};
-use spec::backup::History;
+use safeguards::backup::History;
 use store::{Change, State, Transaction, View};
 use tonic::Status;
 

@@ -1,5 +1,5 @@
 //! The backups that a cluster makes of itself. The leader follows the same rules as for those of a
-//! volume ([`spec::backup`]), and its host works on the repository.
+//! volume ([`safeguards::backup`]), and its host works on the repository.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use model::volume::{BackupHistory, BackupResult};
 use model::{Cluster, ClusterBackups};
 use orchestrator::exposure;
 use orchestrator::volumes::{check_cluster_backups, shared_store_warning};
-use spec::Timestamp;
-use spec::backup::{
+use safeguards::backup::{
     Action, BackupJob, BackupProblem, BackupSubject, History, Outcome, Repository, SafetyOverride,
 };
+use spec::Timestamp;
 use store::{Change, State, View};
 use tonic::Status;
 

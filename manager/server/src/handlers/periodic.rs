@@ -6,7 +6,7 @@ use api::v1::ListPeriodicJobsReply;
 use model::periodic::{PeriodicJob, PeriodicWork};
 use model::volume::StoredAttempt;
 use orchestrator::volumes;
-use spec::backup::BackupSubject;
+use safeguards::backup::BackupSubject;
 use tonic::Status;
 
 use crate::backup::scheduled;

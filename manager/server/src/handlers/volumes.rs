@@ -6,8 +6,8 @@ use api::v1::{CopySummary, ListVolumesReply, OperationView, VolumeSummary};
 use model::volume::Inheritance;
 use model::{BackupAccess, Volume, VolumeOperation, VolumeRequest};
 use orchestrator::volumes::{self, Policies, VolumeRequestError};
+use safeguards::provenance::Provenance;
 use spec::Timestamp;
-use spec::provenance::Provenance;
 use store::View;
 use tonic::Status;
 

@@ -13,8 +13,8 @@ use engine::{
     Status, Volume,
 };
 use recorder::HOST_ID;
+use safeguards::backup::{History, Verification};
 use spec::Timestamp;
-use spec::backup::{History, Verification};
 
 /// The project and the service of a container. Labels that it only has from its image don't count.
 fn compose_names(container: &Container) -> Option<(&String, &String)> {

@@ -97,7 +97,7 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
     let signal = call.query.text("signal").map(str::to_owned);
     change(&call, move |engine, name| {
         sites::await_transfers(engine, name, timeout, || {
-            tracing::info!("container {name} {}", spec::stop::AWAITS_TRANSFERS);
+            tracing::info!("container {name} {}", safeguards::stop::AWAITS_TRANSFERS);
         });
         let losses = engine
             .containers()
@@ -109,7 +109,7 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
 }
 
 /// Docker's responses to a stop have no place for a warning.
-fn log_losses(name: &str, losses: &[spec::stop::Loss]) {
+fn log_losses(name: &str, losses: &[safeguards::stop::Loss]) {
     for loss in losses {
         tracing::warn!("container {name} {loss}");
     }

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::SystemTime;
 
+use safeguards::stop::Loss;
 use spec::network::NetworkEndpoint;
 use spec::resources::Resources;
 use spec::restart::RestartPolicy;
-use spec::stop::Loss;
 
 use crate::container::attach::AttachClient;
 use crate::container::exec::TrackedExec;

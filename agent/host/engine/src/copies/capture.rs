@@ -6,8 +6,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use mirror::{Mirror, Pass};
+use safeguards::provenance::Provenance;
 use spec::Timestamp;
-use spec::provenance::Provenance;
 
 use super::freeze::Writers;
 use super::store::{Draft, now, refusal, sync_file_system};

@@ -1,10 +1,11 @@
-//! Keeps the [lineage](spec::lineage) of volumes, and the replicas that they don't descend from.
+//! Keeps the [lineage](safeguards::lineage) of volumes, and the replicas that they don't descend
+//! from.
 
 use std::sync::OnceLock;
 
 use rustix::fs::RenameFlags;
+use safeguards::lineage::Relation;
 use spec::Timestamp;
-use spec::lineage::Relation;
 use sys::files::Durable;
 
 use super::capture::Capture;

@@ -1,11 +1,11 @@
-//! Keeps the [provenance](spec::provenance) of volumes, and finds the jobs of projects that a
+//! Keeps the [provenance](safeguards::provenance) of volumes, and finds the jobs of projects that a
 //! restore has undone. In a cluster, the managers find those.
 
 use std::collections::BTreeMap;
 
 use diagnosis::{Advice, Kind, Problem, Subject};
+use safeguards::provenance::Provenance;
 use spec::Timestamp;
-use spec::provenance::Provenance;
 
 use super::store::Place;
 use crate::copies::handle::Copies;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use mirror::{Mirror, Pass};
 use rustix::fs::RenameFlags;
+use safeguards::lineage::Lineage;
 use spec::Timestamp;
-use spec::lineage::Lineage;
 use spec::volume::BEFORE_RESTORE;
 use sys::files::Durable;
 

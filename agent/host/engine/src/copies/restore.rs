@@ -1,9 +1,9 @@
 //! Fetches the files that a restore puts in place of those of some volumes.
 
 use mirror::{Mirror, Pass};
+use safeguards::backup::{Action, Backup, BackupSelector};
+use safeguards::provenance::Provenance;
 use spec::Timestamp;
-use spec::backup::{Action, Backup, BackupSelector};
-use spec::provenance::Provenance;
 use sys::files::Durable;
 
 use super::backup::{BackupTarget, JobGuard, NestedVolume, directory};
@@ -190,7 +190,7 @@ impl Copies<'_> {
                 targets.push(directory(path, draft.directory.clone()));
                 parts.push(draft);
             }
-            let request = spec::backup::Restore {
+            let request = safeguards::backup::Restore {
                 wanted: match backups.first() {
                     Some(first) if *wanted != BackupSelector::OfWriter => {
                         BackupSelector::Instant(first.taken_at)

@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
+use safeguards::lineage::Lineage;
+use safeguards::provenance::Provenance;
 use serde::{Deserialize, Serialize};
 use spec::Timestamp;
-use spec::lineage::Lineage;
-use spec::provenance::Provenance;
 use sys::files::Durable;
 
 use crate::base::Base;

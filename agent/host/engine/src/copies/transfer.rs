@@ -19,11 +19,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use mirror::{Encoder, Index, Pass, Writer};
+use safeguards::lineage::Lineage;
+use safeguards::provenance::Provenance;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use spec::Timestamp;
-use spec::lineage::Lineage;
-use spec::provenance::Provenance;
 use sys::files::Durable;
 
 use super::capture::{Capture, CaptureTiming};

@@ -9,10 +9,10 @@ use std::os::unix::fs::{MetadataExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use images::Digest;
+use safeguards::merge::{COMPARED_MODE, Entry, Files, below, same_content};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use spec::merge::{COMPARED_MODE, Entry, Files, below, same_content};
 use sys::attributes;
 use sys::files::{beneath, if_there, remove_tree};
 use sys::root::{Links, OFlag, Root};

@@ -1,4 +1,4 @@
-//! Applies edits of a project's files to a copy that containers write to, by [`spec::merge`].
+//! Applies edits of a project's files to a copy that containers write to, by [`safeguards::merge`].
 //!
 //! Two things say what was sent. A *record* lies beside the copy, and also covers the files that a
 //! container has replaced or deleted. A *seal* is an extended attribute of one file. It travels in
@@ -16,10 +16,10 @@ mod volume;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
-use spec::merge::{
+use safeguards::merge::{
     Entry, Files, MergeInputs, Plan, below, name_some, same_content, spare, subtree,
 };
+use serde::{Deserialize, Serialize};
 use sys::files::Durable;
 
 use crate::error::{Error, Result};

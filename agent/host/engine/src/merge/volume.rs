@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ffi::CStr;
 use std::path::{Path, PathBuf};
 
-use spec::merge::{Files, FilesVersion};
+use safeguards::merge::{Files, FilesVersion};
 
 use super::disk::{FileOrigin, list, read_attribute, write_attribute};
 use super::{Comparison, Record, WritableCopy};

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use safeguards::writer::WriteAccess;
 use serde::{Deserialize, Serialize};
 use spec::ContainerConfig;
 use spec::mode::{CgroupMode, PullPolicy, UsernsMode, UtsMode};
@@ -13,7 +14,6 @@ use spec::mount::VolumesFrom;
 use spec::network::{ContainerLink, MacAddress, NetworkAttach};
 use spec::port::{ExposedPort, PortSpec};
 use spec::restart::RestartPolicy;
-use spec::writer::WriteAccess;
 
 /// A container to be made on this host. `RunSpec::new(image)` and then the fields that matter.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]

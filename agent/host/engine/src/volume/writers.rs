@@ -1,10 +1,10 @@
 //! Lets only the owner of a volume write to it. Every start of a container passes [`admit`],
-//! whoever asks for it. The rule itself is [`spec::writer::judge`].
+//! whoever asks for it. The rule itself is [`safeguards::writer::judge`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use spec::writer::{Owner, Verdict, WriteAccess, Writer, judge};
+use safeguards::writer::{Owner, Verdict, WriteAccess, Writer, judge};
 use sys::files::Durable;
 
 use crate::base::Base;

@@ -4,8 +4,8 @@ use api::v1::restore_request::OldNodes as Requested;
 use api::v1::{InitReply, InitRequest, ListClusterBackupsReply, RestoreReply, RestoreRequest};
 use identity::{DataKey, Identity};
 use model::ClusterBackups;
+use safeguards::backup::{Action, Backup, BackupSelector, Failure};
 use server::backup::{self, BootstrapManager, DataWithoutBackups, OldNodes, Repositories};
-use spec::backup::{Action, Backup, BackupSelector, Failure};
 use store::State;
 use tonic::Status;
 

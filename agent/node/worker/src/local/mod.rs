@@ -45,7 +45,7 @@ use api::v1::{
     ArchivedLogs, CompareFilesReply, CompareFilesRequest, ExecInput, ExecOutput, ExecSpec,
 };
 use engine::{Config, Engine, TASK_LABEL};
-use spec::stop::Traffic;
+use safeguards::stop::Traffic;
 use tokio::sync::{Semaphore, mpsc};
 use watcher::SharedWatcher;
 

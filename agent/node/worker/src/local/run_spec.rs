@@ -11,11 +11,11 @@ use model::template::TemplateValues;
 use model::{
     ContainerSpec, Dependency, MountedFile, PortProtocol, PublishMode, Share, TaskSpec, short_name,
 };
+use safeguards::writer::WriteAccess;
 use service_container::{ComposeLabels, Role};
 use spec::mount::MountSpec;
 use spec::network::{DEFAULT_NETWORK, NetworkAttach};
 use spec::port::{PortSpec, Protocol};
-use spec::writer::WriteAccess;
 
 use super::NodeInfo;
 use super::memory_files::MemoryFile;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::Status;
-use spec::stop::{GRACE_PERIOD, HandlerWatch, Program};
+use safeguards::stop::{GRACE_PERIOD, HandlerWatch, Program};
 use tokio::time::timeout;
 
 use super::names::Transition;

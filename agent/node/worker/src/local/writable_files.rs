@@ -14,8 +14,8 @@ use engine::merge::{self, FileOrigin, VolumeFiles};
 use engine::{Engine, Folder};
 use model::image::CLUSTER_PREFIX;
 use model::{MountKind, ProjectFiles, STACK_LABEL};
+use safeguards::merge::FilesVersion;
 use spec::ContainerConfig;
-use spec::merge::FilesVersion;
 use spec::mount::MountSource;
 use spec::volume::VolumeSpec;
 use sys::root::{Links, OFlag, Root};
@@ -260,7 +260,7 @@ fn ensure(
 fn update(engine: &Engine, volume: &str, version: &FilesVersion) -> Result<(), Failure> {
     let kept = files_in(engine, volume)?.update(version)?;
     if !kept.is_empty() {
-        let files = spec::merge::name_some(&version.directory, &kept);
+        let files = safeguards::merge::name_some(&version.directory, &kept);
         tracing::warn!(volume, files, "files stay as a container has changed them");
     }
     Ok(())

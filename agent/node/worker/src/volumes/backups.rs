@@ -7,7 +7,7 @@ use engine::copies::{
 };
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
-use spec::backup::{History, Outcome, PARTS, Report};
+use safeguards::backup::{History, Outcome, PARTS, Report};
 
 use super::state::{Volumes, local};
 use crate::failure::Failure;

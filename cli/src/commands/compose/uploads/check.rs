@@ -10,7 +10,7 @@ use engine::Engine;
 use project::Runner;
 use remote::binds::{binds, is_relative, overlap};
 use remote::tree;
-use spec::merge::{Entry, Files, same_content};
+use safeguards::merge::{Entry, Files, same_content};
 use sys::files;
 
 use super::{Access, Uploads};

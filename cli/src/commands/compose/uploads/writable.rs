@@ -9,7 +9,7 @@ use engine::merge::{Comparison, FileOrigin, WritableCopy};
 use project::labels;
 use remote::binds::binds;
 use remote::tree;
-use spec::merge::{below, spare, subtree};
+use safeguards::merge::{below, spare, subtree};
 use sys::files::remove_tree;
 
 use super::{Access, STAGING, Upload, Uploads, checksum};

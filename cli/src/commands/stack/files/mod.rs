@@ -23,7 +23,7 @@ use model::{
 };
 use remote::tree::{self, CompareBy, Content, Listing};
 use remote::{StackFiles, archive, binds};
-use spec::merge::{Entry, Files};
+use safeguards::merge::{Entry, Files};
 use sys::error::at;
 use sys::lock::{self, Lock};
 

@@ -12,7 +12,7 @@ use engine::{Config, Engine, ImageUses};
 use jiff::Timestamp;
 use model::ClusterSpec;
 use model::periodic::{PeriodicJob, PeriodicWork};
-use spec::backup::{Attempt, BackupSubject};
+use safeguards::backup::{Attempt, BackupSubject};
 use sys::error::at;
 use sys::files::{self, Durable, if_there};
 use sys::lock::{self, Lock};

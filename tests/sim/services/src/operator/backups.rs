@@ -1,15 +1,15 @@
-//! The repositories of a simulated cluster. The decisions are those of [`spec::backup`].
+//! The repositories of a simulated cluster. The decisions are those of [`safeguards::backup`].
 
 use std::collections::BTreeMap;
 
 use super::node_error::NodeError;
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
-use scenario::Role;
-use spec::Timestamp;
-use spec::backup::{
+use safeguards::backup::{
     Backup, BackupSelector, Cause, Failure, History, Outcome, Report, choose, permit,
 };
+use scenario::Role;
+use spec::Timestamp;
 
 use super::disk::{Content, Directory, Disk};
 

@@ -12,9 +12,9 @@ use orchestrator::reaper::may_run_unseen;
 use orchestrator::stack::{self, DeploymentPlan, Operation};
 use orchestrator::volumes::{self, Fences, Policies};
 use orchestrator::{check, service};
+use safeguards::backup::SafetyOverride;
 use scenario::{Action, File, FileSettings, Link, Node, Outcome, Owner, Reply, Role, VolumeAction};
 use spec::Timestamp;
-use spec::backup::SafetyOverride;
 use store::Change;
 
 use super::Simulation;
@@ -328,7 +328,7 @@ impl Simulation {
             VolumeAction::Verify => OperationKind::Verify,
             VolumeAction::Drill => OperationKind::Drill,
             VolumeAction::RestoreBackup => {
-                request.at = Some(spec::backup::LATEST);
+                request.at = Some(safeguards::backup::LATEST);
                 OperationKind::Restore
             }
             VolumeAction::RestoreById(number) => {

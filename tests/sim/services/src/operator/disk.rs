@@ -7,9 +7,9 @@ use model::volume::{
     FormerNode, LocalCopies, Replica, StepOrder, StoredMark, StoredProvenance, VolumeSnapshot,
 };
 use model::{NodeStorage, Volume, VolumeOrders};
+use safeguards::lineage::{Lineage, Mark, Relation};
 use scenario::{Node, Role, Row};
 use spec::Timestamp;
-use spec::lineage::{Lineage, Mark, Relation};
 
 pub(super) struct Disk {
     node: Node,

@@ -8,9 +8,9 @@ use super::node_error::NodeError;
 use model::volume::{LEASE, LocalCopies};
 use model::{Cause, ContainerSpec, Revision, Task, TaskSpec, TaskState, TaskStatus, Volume};
 use orchestrator::volumes::{may_lease, may_lease_volume};
+use safeguards::writer::{Verdict, judge};
 use scenario::{Container, Link, MIGRATION, Node, Overlap, Row};
 use spec::Timestamp;
-use spec::writer::{Verdict, judge};
 use store::{Change, View};
 
 use super::disk::Disk;

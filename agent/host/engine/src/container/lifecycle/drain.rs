@@ -1,10 +1,11 @@
-//! Withdraws a container before it stops, and gathers the facts that [`spec::stop`] decides by.
+//! Withdraws a container before it stops, and gathers the facts that [`safeguards::stop`] decides
+//! by.
 
 use std::net::IpAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use spec::stop::{Connection, DRAIN_TIMEOUT, Drain, DrainStep, Loss, Traffic};
+use safeguards::stop::{Connection, DRAIN_TIMEOUT, Drain, DrainStep, Loss, Traffic};
 use sys::lock::Lock;
 
 use crate::container::Containers;

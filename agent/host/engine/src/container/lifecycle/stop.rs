@@ -10,8 +10,8 @@ use std::io::{self, Read, Seek};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use safeguards::stop::{GRACE_PERIOD, HandlerWatch, Loss, Program};
 use spec::restart::RestartPolicy;
-use spec::stop::{GRACE_PERIOD, HandlerWatch, Loss, Program};
 use sys::files::if_there;
 use sys::lock::wait_until_free;
 

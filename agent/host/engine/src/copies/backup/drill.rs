@@ -10,8 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio as Stream;
 use std::time::{Duration, Instant};
 
+use safeguards::backup::{
+    Action, BackupJob, BackupSelector, Cause, Failure, Outcome, Report, Restore,
+};
 use spec::ContainerConfig;
-use spec::backup::{Action, BackupJob, BackupSelector, Cause, Failure, Outcome, Report, Restore};
 use spec::health::HealthCheck;
 use spec::mode::PullPolicy;
 use spec::mount::{MountSource, MountSpec, is_system_path};

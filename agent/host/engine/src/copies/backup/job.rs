@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use spec::backup::{
+use safeguards::backup::{
     Action, BackupSubject, Cause, Destination, Directory, Failure, History, Outcome, Plan,
     Repository, RepositoryRequest,
 };
@@ -40,7 +40,7 @@ const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 pub struct BackupTarget {
     /// The volume.
     pub volume: Volume,
-    /// The ID under which its backups are written: see [`spec::backup::Backup::owner_id`].
+    /// The ID under which its backups are written: see [`safeguards::backup::Backup::owner_id`].
     pub owner_id: String,
     /// The volumes whose files are part of its backups.
     pub nested: Vec<NestedVolume>,
@@ -77,7 +77,7 @@ impl Author {
     }
 }
 
-/// See [`spec::backup::Nested`].
+/// See [`safeguards::backup::Nested`].
 #[derive(Clone, Debug)]
 pub struct NestedVolume {
     /// Where containers see it, relative to the named volume.

@@ -1,5 +1,5 @@
 //! Backups of this host's volumes. Another process works on the repository: see the crate `backup`.
-//! The rules are in [`spec::backup`].
+//! The rules are in [`safeguards::backup`].
 
 mod drill;
 mod job;

@@ -1,6 +1,6 @@
 //! Finds out from the containers of this host what belongs into the backups of a volume.
 
-use spec::backup::{Content, UncoveredMounts, WrittenMount, left_out, nested};
+use safeguards::backup::{Content, UncoveredMounts, WrittenMount, left_out, nested};
 use spec::mount::is_system_path;
 use spec::volume::TARGET_LABEL;
 

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use spec::backup::{Action, BackupJob, Failure, Outcome, Report, SafetyOverride, SaveRequest};
-use spec::provenance::Provenance;
+use safeguards::backup::{
+    Action, BackupJob, Failure, Outcome, Report, SafetyOverride, SaveRequest,
+};
+use safeguards::provenance::Provenance;
 use sys::error::chain;
 
 use super::job::{BackupTarget, Cancellation, JobGuard, POLL_INTERVAL, directory};
@@ -234,7 +236,7 @@ impl Backups<'_> {
     }
 
     /// Checks that all backups of a volume are complete, and reads some
-    /// [parts](spec::backup::PARTS) of their data.
+    /// [parts](safeguards::backup::PARTS) of their data.
     pub fn read_back(
         &self,
         of: &BackupTarget,

@@ -1,7 +1,7 @@
 //! The schedule and the history of a volume's backups on a host without a cluster.
 
+use safeguards::backup::{BackupJob, Destination, History, Outcome, Plan};
 use serde::{Deserialize, Serialize};
-use spec::backup::{BackupJob, Destination, History, Outcome, Plan};
 use sys::files::Durable;
 
 use super::job::{Author, BackupTarget};

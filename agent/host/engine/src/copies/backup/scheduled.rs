@@ -1,7 +1,7 @@
 //! Does what the schedules of this host's volumes say, and reports what needs a person.
 
 use diagnosis::{Advice, Kind, Problem, Subject};
-use spec::backup::{BackupJob, BackupSubject, Outcome};
+use safeguards::backup::{BackupJob, BackupSubject, Outcome};
 use sys::error::chain;
 
 use super::job::{BackupTarget, Cancellation};

@@ -12,9 +12,9 @@ mod tests;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use safeguards::stop::OVERTIME;
 use serde::{Deserialize, Serialize};
 use spec::restart::RestartPolicy;
-use spec::stop::OVERTIME;
 
 use crate::record::{Backoff, ExitStatus, State, Status};
 

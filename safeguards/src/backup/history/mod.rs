@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::record::{Backup, Cause, Failure, Outcome, Report, SafetyOverride};
 use crate::backup::subject::BackupSubject;
-use crate::duration::rough;
-use crate::schedule::Schedule;
-use crate::timestamp::Timestamp;
-use crate::units::decimal;
+use spec::Timestamp;
+use spec::duration::rough;
+use spec::schedule::Schedule;
+use spec::units::decimal;
 
 const MINUTE: Duration = Duration::from_mins(1);
 const DAY: Duration = Duration::from_hours(24);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::record::{Backup, Cause, Failure, SafetyOverride};
-use crate::Timestamp;
+use spec::Timestamp;
 
 /// The value that, in place of a time, asks for the newest backup.
 pub const LATEST: Timestamp = Timestamp::MAX;

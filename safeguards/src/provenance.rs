@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Timestamp;
+use spec::Timestamp;
 
 /// How many jobs a record remembers, besides the current ones.
 const EARLIER_JOBS: usize = 20;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Timestamp;
 use crate::provenance::Provenance;
+use spec::Timestamp;
 
 /// One backup: a snapshot, in restic's words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use super::record::Backup;
-use crate::Timestamp;
+use spec::Timestamp;
 
 const DAY: Duration = Duration::from_hours(24);
 

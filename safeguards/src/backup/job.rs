@@ -10,8 +10,8 @@ use super::history::History;
 use super::ownership::BackupSelector;
 use super::record::SafetyOverride;
 use super::subject::BackupSubject;
-use crate::Timestamp;
 use crate::provenance::Provenance;
+use spec::Timestamp;
 
 /// Work on one repository.
 #[derive(Serialize, Deserialize)]
