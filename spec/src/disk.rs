@@ -15,6 +15,13 @@ pub const READ_ONLY: &str = "read-only";
 /// The state of a disk that can't even be read.
 pub const FAILED: &str = "failed";
 
+/// The free bytes below which a disk counts as [`FULL`], so that new tasks go to other nodes.
+pub const RESERVE: u64 = 64 << 20;
+
+/// The same for the only node of a cluster. Its tasks have no other place, and come back after a
+/// reboot for as long as their containers can be created.
+pub const LAST_RESERVE: u64 = 1 << 20;
+
 /// Whether at least 95 % of `total` bytes are used.
 pub fn is_nearly_full(used: u64, total: u64) -> bool {
     total > 0 && used >= total - total / 20

@@ -120,6 +120,11 @@ impl Server {
         })
     }
 
+    /// Returns the name or the address to which ssh connects, after its configuration.
+    pub fn host_name(&self) -> Option<String> {
+        client::ssh::host_name(&self.0)
+    }
+
     /// A connection to its `minid`.
     pub fn daemon(&self) -> Result<Client, Error> {
         Ok(Client::to(Endpoint::Ssh(self.0.clone()))?)

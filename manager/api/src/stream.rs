@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tonic::transport::server::Connected;
 
 use crate::simulation::Connection;
@@ -14,6 +14,8 @@ use crate::simulation::Connection;
 pub enum HostStream {
     /// A real connection.
     Tcp(TcpStream),
+    /// A connection to the manager of a closed cluster, from its own host.
+    Local(UnixStream),
     /// A connection in a [simulation](crate::simulation).
     Simulated(Box<dyn Connection>),
 }
@@ -32,6 +34,7 @@ impl AsyncRead for HostStream {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_read(context, buffer),
+            Self::Local(stream) => Pin::new(stream).poll_read(context, buffer),
             Self::Simulated(stream) => Pin::new(stream).poll_read(context, buffer),
         }
     }
@@ -53,6 +56,7 @@ impl AsyncWrite for HostStream {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(context, parts),
+            Self::Local(stream) => Pin::new(stream).poll_write_vectored(context, parts),
             Self::Simulated(stream) => Pin::new(stream).poll_write_vectored(context, parts),
         }
     }
@@ -62,13 +66,14 @@ impl AsyncWrite for HostStream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Neither kind has a buffer.
+        // No kind has a buffer.
         Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_shutdown(context),
+            Self::Local(stream) => Pin::new(stream).poll_shutdown(context),
             Self::Simulated(stream) => Pin::new(stream).poll_shutdown(context),
         }
     }

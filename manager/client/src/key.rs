@@ -21,7 +21,7 @@ pub(crate) fn host() -> Result<String, Error> {
 pub(crate) fn channel(addresses: &str) -> Result<Channel, Error> {
     let config = client_config(&read()?.credential).map_err(|error| Error::of(&error))?;
     let with_port = |address: &str| {
-        if address.contains(':') {
+        if address.contains(':') || api::connect::is_local(address) {
             address.to_owned()
         } else {
             format!("{address}:{}", api::CLUSTER_PORT)

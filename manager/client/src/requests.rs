@@ -122,6 +122,7 @@ requests! {
 requests! {
     "Host", HostClient::new, once:
     init(v1::InitRequest) -> v1::InitReply;
+    open_cluster(v1::OpenClusterRequest) -> v1::OpenClusterReply;
     join(v1::JoinRequest) -> v1::JoinReply;
     leave(v1::LeaveRequest) -> v1::LeaveReply;
     shut_down(v1::ShutDownRequest) -> v1::ShutDownReply;
@@ -177,6 +178,18 @@ impl Client {
                     HostClient::new(channel).get_host(request).await
                 }),
         )
+    }
+
+    /// Creates a closed cluster on the daemon's host, unless that belongs to a cluster. Returns the
+    /// new cluster.
+    pub fn ensure_cluster(&self) -> Result<Option<v1::InitReply>, Error> {
+        let request = v1::EnsureClusterRequest {};
+        let reply = self
+            .connection
+            .repeated(request, |channel, request| async move {
+                HostClient::new(channel).ensure_cluster(request).await
+            });
+        Ok(self.finish(reply)?.created)
     }
 
     /// Asks the daemon about its own host without retries, for commands that also work without one.

@@ -2,8 +2,9 @@
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
+use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use api::{HostStream, simulation};
 use identity::{Role, peer};
 use orchestrator::keys;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -36,11 +37,15 @@ const MAX_HANDSHAKE_BYTES: usize = 8 << 10;
 /// When a manager is lost, thousands of nodes connect to the others at once.
 const BACKLOG: u32 = 16_384;
 
+/// The address that stands for both ends of a connection within this host.
+const THIS_HOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
 /// A port that is bound, but not served yet.
 pub struct Listening(Port);
 
 enum Port {
     Tcp(TcpListener),
+    Local(UnixListener),
     Simulated(simulation::Listener, SocketAddr),
 }
 
@@ -67,10 +72,22 @@ impl Listening {
         socket.listen(BACKLOG).map(Port::Tcp).map(Listening)
     }
 
+    /// Binds the [socket](api::connect::local_socket) of a closed cluster instead of a port.
+    ///
+    /// # Errors
+    /// If it is in use.
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime.
+    pub fn locally(socket: &Path) -> io::Result<Self> {
+        UnixListener::bind(socket).map(Port::Local).map(Listening)
+    }
+
     /// The address that was taken.
     pub fn address(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Port::Tcp(listener) => listener.local_addr(),
+            Port::Local(_) => Ok(THIS_HOST),
             Port::Simulated(_, address) => Ok(*address),
         }
     }
@@ -99,6 +116,12 @@ impl Listening {
                 let same = stream.as_fd().try_clone_to_owned()?;
                 let permit = unknown.admit(address.ip(), same).await;
                 (HostStream::Tcp(stream), Some(permit), address)
+            }
+            Port::Local(listener) => {
+                let (stream, _) = listener.accept().await?;
+                let same = stream.as_fd().try_clone_to_owned()?;
+                let permit = unknown.admit(THIS_HOST.ip(), same).await;
+                (HostStream::Local(stream), Some(permit), THIS_HOST)
             }
             Port::Simulated(listener, _) => {
                 let (stream, address) = listener.recv().await.ok_or(io::ErrorKind::NotConnected)?;

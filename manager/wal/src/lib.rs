@@ -6,10 +6,11 @@
 //! submitted while the disk is busy are written together and synced once (group commit).
 //!
 //! ## On disk
-//! Files `wal-<sequence, 20 digits>.seg` of 16 MiB, zeroed when they are made, so that a sync
-//! writes data and no metadata. Each is a header and records (see [`format`](mod@format)), numbered
-//! through all files. What is synced together ends with a *commit* record. Each file begins with
-//! the vote and the purge marker, so that older files can go when their entries are purged.
+//! Files `wal-<sequence, 20 digits>.seg` of 16 MiB, or less on a nearly full disk. They are zeroed
+//! when they are made, so that a sync writes data and no metadata. Each is a header and records
+//! (see [`format`](mod@format)), numbered through all files. What is synced together ends with a
+//! *commit* record. Each file begins with the vote and the purge marker, so that older files can go
+//! when their entries are purged.
 //!
 //! ## After a crash
 //! At most one commit can be incomplete: the one that was being written. Data after the last whole

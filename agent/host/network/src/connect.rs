@@ -120,9 +120,14 @@ impl Networks {
             self.ensure_bridge(network, route)?
         };
         if !network.driver.is_direct() {
-            sysctl::change(sysctl::IP_FORWARD, "1", &self.state.marks_dir())?;
+            sysctl::forward_ipv4(&self.state.marks_dir())?;
         }
-        if network.driver == Driver::Bridge && network.has_ipv6() {
+        let has_ipv6 = match network.driver {
+            Driver::Bridge => network.has_ipv6(),
+            Driver::Overlay => overlay::prefix(network, &bridge).is_some(),
+            Driver::Macvlan | Driver::Ipvlan => false,
+        };
+        if has_ipv6 {
             sysctl::forward_ipv6(&self.state.marks_dir())?;
         }
         if network.driver == Driver::Overlay {

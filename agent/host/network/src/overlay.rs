@@ -213,7 +213,7 @@ impl Networks {
         if ipv6 {
             sysctl::forward_ipv6(&marks)?;
         }
-        sysctl::change(sysctl::IP_FORWARD, "1", &marks)?;
+        sysctl::forward_ipv4(&marks)?;
         sysctl::change(sysctl::SEND_REDIRECTS, "0", &marks)
     }
 

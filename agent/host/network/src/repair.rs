@@ -130,7 +130,7 @@ impl Networks {
         ports: &[(&Link, &Endpoint)],
         route: &mut Route,
     ) -> Result<()> {
-        sysctl::change(sysctl::IP_FORWARD, "1", &self.state.marks_dir())?;
+        sysctl::forward_ipv4(&self.state.marks_dir())?;
         if ports.iter().any(|(_, endpoint)| endpoint.ipv6.is_some()) {
             sysctl::forward_ipv6(&self.state.marks_dir())?;
         }
@@ -139,7 +139,7 @@ impl Networks {
         }
         if network.driver == Driver::Overlay {
             // Its bridge is restored together with the links to other hosts.
-            return Ok(());
+            return sysctl::change(sysctl::SEND_REDIRECTS, "0", &self.state.marks_dir());
         }
 
         let bridge = self.ensure_bridge(network, route)?;

@@ -12,7 +12,11 @@ use crate::nft::wire::Family;
 use crate::state::{entries, make_dir};
 
 /// `net.ipv4.ip_forward`: the host passes packets on between its links.
-pub(crate) const IP_FORWARD: &str = "net/ipv4/ip_forward";
+const IP_FORWARD: &str = "net/ipv4/ip_forward";
+/// The value with which we turn that on. The kernel forwards with any value but 0 (ip-sysctl.rst),
+/// and reports no write that changes nothing. So with 1, we could not tell that an administrator or
+/// a VPN has asked for forwarding too, and would turn it off under them.
+const FORWARD_FOR_US: &str = "2";
 
 /// `net.ipv4.conf.all.send_redirects`: while it is on, no link can be told not to redirect.
 pub(crate) const SEND_REDIRECTS: &str = "net/ipv4/conf/all/send_redirects";
@@ -68,11 +72,15 @@ pub(crate) fn mend_bridge(link: &str) -> Result<()> {
 }
 
 /// Returns the versions of IP whose forwarding we have turned on, unless the administrator has
-/// asked for it in a file since.
+/// asked for it since.
 pub(crate) fn own_forwarding(marks: &Path) -> Result<Vec<Family>> {
     let mut families = Vec::new();
     for (family, setting) in [(Family::Ip, IP_FORWARD), (Family::Ip6, FORWARD_IPV6)] {
-        if marks.join(name_of_mark(setting)).exists() && !is_configured_on(setting)? {
+        let is_taken_over = family == Family::Ip && read(setting).is_ok_and(|now| now == "1");
+        if marks.join(name_of_mark(setting)).exists()
+            && !is_taken_over
+            && !is_configured_on(setting)?
+        {
             families.push(family);
         }
     }
@@ -143,6 +151,14 @@ pub fn with_ipv6(link: &str) -> Result<()> {
     Ok(())
 }
 
+/// Enables IPv4 forwarding, unless it is on.
+pub(crate) fn forward_ipv4(marks: &Path) -> Result<()> {
+    if forwards() {
+        return Ok(());
+    }
+    change(IP_FORWARD, FORWARD_FOR_US, marks)
+}
+
 /// Enables IPv6 forwarding. Links that accept router advertisements keep doing so, which the kernel
 /// would otherwise stop.
 pub(crate) fn forward_ipv6(marks: &Path) -> Result<()> {
@@ -204,7 +220,7 @@ pub(crate) fn restore(marks: &Path) -> Result<()> {
         let text = fs::read_to_string(&mark).map_err(Error::system("read", mark.display()))?;
         if let Some((ours, before)) = text.split_once('\n')
             && read(&setting).is_ok_and(|now| now == ours)
-            && !(ours == "1" && is_configured_on(&setting)?)
+            && !(ours != "0" && is_configured_on(&setting)?)
         {
             write(&setting, before)?;
         }

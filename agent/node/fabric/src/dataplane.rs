@@ -120,7 +120,9 @@ impl Dataplane {
         // can be reached.
         let linked = self.links.program(&left);
         self.update_refused();
-        let is_first = self.programmed.is_none();
+        // The firewalls are opened for the VXLAN link, which only a host with peers has.
+        let had_no_peers = self.programmed.as_ref().map(|known| known.peers.is_empty());
+        let changes_firewalls = had_no_peers != Some(fabric.peers.is_empty());
         let known_dead = self.note_known_deaths(fabric);
         self.fabric = Some(fabric.clone());
         let in_use = in_use(&left);
@@ -128,7 +130,7 @@ impl Dataplane {
         flows::forget_ended(&(&known_dead - &in_use))?;
         self.end_expired_flows()?;
         self.store_snapshot()?;
-        if is_first {
+        if changes_firewalls {
             self.pass_firewalls()?;
         }
         let mut warnings = linked?;

@@ -30,6 +30,8 @@
 //!   however many networks and tasks there are. The nftables table keeps networks apart: a packet
 //!   must come from the slice of its bridge, and may go to its own network, to a balanced service
 //!   of it, or out.
+//! - **A host without peers has no such device.** Its bridges leave room for the headers of VXLAN
+//!   all the same, so no task restarts when a second node joins.
 //! - **Encrypted networks use a second VXLAN device**, `mini-vxe`, inside the WireGuard tunnel
 //!   `mini-wg`. The device shows which way a packet came, and the answer takes the same way. The
 //!   kernel encrypts; the tunnel knows only nodes. The device is bound to the tunnel, and the table

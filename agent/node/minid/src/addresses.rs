@@ -15,6 +15,38 @@ pub(crate) struct Local {
     pub(crate) is_single: bool,
 }
 
+/// The addresses of the only manager of a cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct ManagerAddresses {
+    pub(crate) listen: String,
+    pub(crate) advertise: String,
+    /// Whether the daemon has chosen them.
+    pub(crate) is_default: bool,
+}
+
+impl ManagerAddresses {
+    /// Returns addresses at which other hosts reach the manager. Both options may be empty.
+    pub(crate) fn open(options: &Options, listen: &str, advertise: &str) -> Result<Self, Status> {
+        let is_default = listen.is_empty() && advertise.is_empty();
+        let (listen, advertise) = choose(options, listen, advertise)?;
+        Ok(ManagerAddresses {
+            listen: listen.to_string(),
+            advertise,
+            is_default,
+        })
+    }
+
+    /// Returns addresses at which only this host reaches the manager of this node.
+    pub(crate) fn closed(node_id: &str) -> Self {
+        let address = api::connect::local_address(node_id);
+        ManagerAddresses {
+            listen: address.clone(),
+            advertise: address,
+            is_default: false,
+        }
+    }
+}
+
 /// An address that is wrong, or can't be chosen.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum AddressError {

@@ -9,6 +9,8 @@ use model::FEATURE_LEVEL;
 use server::ManagerError;
 use tonic::Status;
 
+use crate::files::NodeState;
+
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +34,12 @@ pub(crate) enum Error {
     Clone(String),
     #[error("start the manager: {0}")]
     StartManager(#[source] ManagerError),
+    #[error(
+        "start the manager: {0}\n\
+         This host is the only node. To go on with its volumes as they are, run `minictl cluster leave --force`, and deploy the \
+         applications again from their files. That stops the tasks, and the cluster forgets its secrets, keys, alerts and followed branches"
+    )]
+    OnlyManagerDamaged(#[source] ManagerError),
     #[error("force a new cluster: {0}")]
     ForceCluster(#[source] ManagerError),
     #[error("serve the socket: {0}")]
@@ -49,6 +57,16 @@ pub(crate) enum Error {
 }
 
 impl Error {
+    /// Adds the way back to an error that says that the only copy of a cluster's state is damaged.
+    pub(crate) fn with_way_back(self, state: &NodeState) -> Error {
+        match self {
+            Error::StartManager(error) if state.is_alone && error.is_damage() => {
+                Error::OnlyManagerDamaged(error)
+            }
+            other => other,
+        }
+    }
+
     /// Returns a function for `map_err` that adds the operation and its object to an I/O error.
     pub(crate) fn io(operation: &str, object: impl Display) -> impl Fn(io::Error) -> Error {
         move |source| Error::Io(format!("{operation} {object}"), source)

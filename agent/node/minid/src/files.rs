@@ -13,6 +13,7 @@ use model::FEATURE_LEVEL;
 use serde::{Deserialize, Serialize};
 use sys::files::{self, Durable};
 
+use crate::addresses::ManagerAddresses;
 use crate::error::{Error, Result};
 
 /// The saved state of a node.
@@ -26,7 +27,10 @@ pub(crate) struct NodeState {
     /// Whether another host was found to be this node. Until the managers accept this one after
     /// all, it runs neither tasks nor a manager, also after a reboot.
     pub(crate) is_clone: bool,
-    /// `host:port` where others reach it.
+    /// Whether it is the only node of its cluster. It then opens no ports for other nodes.
+    pub(crate) is_alone: bool,
+    /// `host:port` where others reach it, or the [local address](api::connect::local_address) of
+    /// a closed cluster.
     pub(crate) advertise: String,
     /// Whether the daemon has chosen that address itself. It may then replace it by a public one.
     pub(crate) is_default_address: bool,
@@ -50,6 +54,20 @@ pub(crate) struct NodeState {
 }
 
 impl NodeState {
+    /// Returns whether this is the node of a closed cluster: no other host can connect to it.
+    pub(crate) fn is_closed(&self) -> bool {
+        api::connect::is_local(&self.advertise)
+    }
+
+    /// Sets the addresses of a node that is the only manager.
+    pub(crate) fn set_addresses(&mut self, addresses: &ManagerAddresses) {
+        self.listen.clone_from(&addresses.listen);
+        self.advertise.clone_from(&addresses.advertise);
+        self.is_default_address = addresses.is_default;
+        self.managers = vec![addresses.advertise.clone()];
+        self.first_address = None;
+    }
+
     /// Records the timings that a manager of this cluster starts with, if they were sent.
     pub(crate) fn set_timings(&mut self, timings: Option<RaftTimings>) {
         if let Some(timings) = timings {

@@ -29,9 +29,6 @@ pub(crate) async fn run(member: Member, port: u16, interval: Duration) {
     let mut keys = member.gossip_keys();
     let mut has_warned = false;
     loop {
-        // Forget the suspicions of the previous gossip.
-        member.worker().set_hints(NodeHints::default());
-        member.set_paths(Vec::new());
         if keys.wait_for(Option::is_some).await.is_err() {
             return;
         }
@@ -82,6 +79,7 @@ async fn take_part(
         }
     };
     *has_warned = false;
+    let _findings = Findings(member);
     let mut liveness = gossip.liveness();
     let mut report_again = tokio::time::interval(REPORT_AGAIN);
     let mut suspicions = Suspicions::default();
@@ -139,6 +137,16 @@ async fn take_part(
                 gossip.announce_outages(&member.worker().unreported_outages()).await;
             },
         }
+    }
+}
+
+/// Withdraws the suspicions and the paths of a gossip when that ends, also if its task is dropped.
+struct Findings<'a>(&'a Member);
+
+impl Drop for Findings<'_> {
+    fn drop(&mut self) {
+        self.0.worker().set_hints(NodeHints::default());
+        self.0.set_paths(Vec::new());
     }
 }
 

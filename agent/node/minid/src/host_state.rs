@@ -1,6 +1,6 @@
 //! Detects changes of this host (address, name, resources) and reports them to the managers.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use api::refusal::{self, Reason};
@@ -9,6 +9,7 @@ use api::v1::{JoinGroupRequest, SessionRequest};
 use model::NodeDescription;
 use model::endpoint::is_public;
 use server::HostAddress;
+use tonic::Status;
 
 use crate::addresses;
 use crate::daemon::Daemon;
@@ -61,8 +62,11 @@ impl HostState {
 /// Where other nodes reach this host now, without port; empty where the managers see it.
 pub(crate) fn address(member: &Member) -> String {
     update_address(member);
-    let advertised = member.state().advertise;
-    let address = advertised.rsplit_once(':');
+    let state = member.state();
+    if state.is_closed() {
+        return Ipv4Addr::LOCALHOST.to_string();
+    }
+    let address = state.advertise.rsplit_once(':');
     address.map_or_else(String::new, |(address, _)| address.to_owned())
 }
 
@@ -143,39 +147,20 @@ impl HostAddress for Member {
 /// Restarts the manager after the host's address has changed, and reports the new address to the
 /// other managers.
 pub(crate) async fn keep_manager_address(daemon: Daemon, member: Member) {
-    // The id of the running manager, and its listen address.
-    let mut listens = (0, String::new());
     let mut logged = String::new();
     loop {
         tokio::time::sleep(LOOK).await;
-        let Some(manager) = member.manager() else {
-            listens = (0, String::new());
+        if member.manager().is_none() {
             continue;
-        };
-        if listens.0 != manager.raft_id() {
-            listens = (manager.raft_id(), member.state().listen);
         }
+
         update_address(&member);
-        if member.state().listen != listens.1 {
-            listens = (0, String::new());
+        if member.has_stale_listener() {
             repair::restart_manager(&daemon, &member, "its host has another address").await;
             continue;
         }
-        let status = manager.status();
-        let address = member.state().advertise;
-        let mut members = status.members.iter();
-        let own = members.find(|member| member.id == status.id && member.voter);
-        if own.is_none_or(|own| own.member.address == address) {
-            continue;
-        }
-        let request = JoinGroupRequest {
-            raft_id: status.id,
-            address: address.clone(),
-        };
-        // Ask the local manager: it knows the leader.
-        let mut own = MembershipClient::new(member.channel(&address));
-        match own.join(request).await {
-            Ok(_) => tracing::info!(address, "the other managers know where this one is now"),
+
+        match announce_address(&member).await {
             Err(status) if refusal::reason(&status) == Reason::DuplicateIdentity => {
                 repair::restart_manager(&daemon, &member, status.message()).await;
             }
@@ -186,9 +171,32 @@ pub(crate) async fn keep_manager_address(daemon: Daemon, member: Member) {
                     "the other managers do not know yet where this one is"
                 );
             }
-            Err(_) => {}
+            Ok(()) | Err(_) => {}
         }
     }
+}
+
+/// Tells the managers' group the address of this node's manager, if it has another one.
+pub(crate) async fn announce_address(member: &Member) -> Result<(), Status> {
+    let Some(status) = member.manager().map(|manager| manager.status()) else {
+        return Ok(());
+    };
+    let address = member.state().advertise;
+    let mut members = status.members.iter();
+    let own = members.find(|member| member.id == status.id && member.voter);
+    if own.is_none_or(|own| own.member.address == address) {
+        return Ok(());
+    }
+
+    let request = JoinGroupRequest {
+        raft_id: status.id,
+        address: address.clone(),
+    };
+    // Ask the local manager: it knows the leader.
+    let mut own = MembershipClient::new(member.channel(&address));
+    own.join(request).await?;
+    tracing::info!(address, "the other managers know where this one is now");
+    Ok(())
 }
 
 #[cfg(test)]

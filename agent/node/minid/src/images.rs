@@ -32,7 +32,8 @@ pub(crate) fn start(member: &Member, bandwidth: Option<NonZeroU64>) {
         member.spawn(volumes.clone().run());
         routes = volumes.add_service(routes);
     }
-    member.spawn(serve(member.tls().clone(), routes));
+    let tls = member.tls().clone();
+    member.spawn_unless_alone(move || serve(tls.clone(), routes.clone()));
 }
 
 /// Passes on the channel of a new session.

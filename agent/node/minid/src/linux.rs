@@ -38,16 +38,19 @@ impl Machine for LinuxMachine {
     }
 
     fn start_networking(&self, member: &Member) {
-        member.spawn(paths::keep_ports_open(self.0.clone()));
+        let is_alone = member.watch_is_alone();
+        member.spawn(paths::keep_ports_open(self.0.clone(), is_alone));
+
         let interval = self.0.gossip_interval;
-        member.spawn(gossip_task::run(member.clone(), gossip::PORT, interval));
+        let own = member.clone();
+        member.spawn_unless_alone(move || gossip_task::run(own.clone(), gossip::PORT, interval));
     }
 
     fn watch_addresses(&self) -> AddressChanges {
         AddressChanges::watch()
     }
 
-    fn scan_storage(&self) -> StorageScanner {
-        StorageScanner::start(work::config(&self.0))
+    fn scan_storage(&self, member: &Member) -> StorageScanner {
+        StorageScanner::start(work::config(&self.0), member.watch_is_alone())
     }
 }

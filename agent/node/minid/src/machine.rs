@@ -28,12 +28,13 @@ pub(crate) trait Machine: Send + Sync {
     /// Opens the firewalls for other nodes, or closes them again.
     fn open_ports(&self, is_node: bool);
 
-    /// Keeps the firewalls open and takes part in the gossip, while the host is this node.
+    /// Keeps the firewalls open and takes part in the gossip, while the host is this node, and
+    /// its cluster has others.
     fn start_networking(&self, member: &Member);
 
     /// Starts to watch the addresses of the machine.
     fn watch_addresses(&self) -> AddressChanges;
 
     /// Starts the scanner of volumes and paths.
-    fn scan_storage(&self) -> StorageScanner;
+    fn scan_storage(&self, member: &Member) -> StorageScanner;
 }

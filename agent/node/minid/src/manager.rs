@@ -11,6 +11,7 @@ use crate::backups::HostRepositories;
 use crate::daemon::Daemon;
 use crate::description::hostname;
 use crate::error::{Error, Result};
+use crate::files::NodeState;
 use crate::member::Member;
 use crate::{images, renewal, work};
 
@@ -19,23 +20,17 @@ impl Daemon {
     pub(crate) async fn start_manager(&self, member: &Member) -> Result<Manager> {
         let state = member.state();
         let raft_id = state.raft_id.ok_or(Error::NoRaftId)?;
-        let listen: SocketAddr = state
-            .listen
-            .parse()
-            .map_err(|error| Error::ListenAddress(state.listen.clone(), error))?;
-        renewal::renew_from_disk(member, self.files()).await?;
+        renewal::renew_from_disk(member, self.files())
+            .await
+            .map_err(|error| error.with_way_back(&state))?;
 
-        // A clone soon advertises an address of its own, and the original stays at the first one.
-        let port = state.advertise.parse().unwrap_or(listen).port();
-        let first = state
-            .first_address
-            .map(|first| SocketAddr::new(first, port).to_string());
-        for address in first.into_iter().chain([state.advertise.clone()]) {
-            if server::runs_elsewhere(member.tls(), &address, raft_id).await {
-                return Err(Error::Clone(address));
+        let listening = match api::connect::local_socket(&state.listen) {
+            Some(socket) => {
+                Listening::locally(&socket).map_err(Error::io("listen on", &state.listen))?
             }
-        }
-        let listening = Listening::on(listen).map_err(Error::io("listen on", listen))?;
+            None => listen_unless_cloned(member, &state, raft_id).await?,
+        };
+
         let mut spec = model::ClusterSpec::standard();
         if state.heartbeat_ms > 0 && state.election_ms > 0 {
             (spec.heartbeat_ms, spec.election_ms) = (state.heartbeat_ms, state.election_ms);
@@ -45,7 +40,7 @@ impl Daemon {
             raft_id,
             hostname: hostname(self.options()),
             version: sys::VERSION.to_owned(),
-            advertise: state.advertise,
+            advertise: state.advertise.clone(),
             tls: member.tls().clone(),
             data_key: member.data_key().clone(),
             timings: timings(&spec),
@@ -56,10 +51,10 @@ impl Daemon {
         };
         let manager = Manager::start(setup, listening)
             .await
-            .map_err(Error::StartManager)?;
+            .map_err(|error| Error::StartManager(error).with_way_back(&state))?;
         member.set_manager_error("");
         let settings_task = tokio::spawn(keep_settings(member.clone(), manager.clone()));
-        member.set_manager(manager.clone(), settings_task);
+        member.set_manager(manager.clone(), state.listen, settings_task);
         Ok(manager)
     }
 
@@ -112,14 +107,39 @@ impl Daemon {
     }
 }
 
+/// Binds the managers' port, unless another host runs this same manager.
+async fn listen_unless_cloned(
+    member: &Member,
+    state: &NodeState,
+    raft_id: u64,
+) -> Result<Listening> {
+    let listen: SocketAddr = state
+        .listen
+        .parse()
+        .map_err(|error| Error::ListenAddress(state.listen.clone(), error))?;
+
+    // A clone soon advertises an address of its own, and the original stays at the first one.
+    let port = state.advertise.parse().unwrap_or(listen).port();
+    let first = state
+        .first_address
+        .map(|first| SocketAddr::new(first, port).to_string());
+    for address in first.into_iter().chain([state.advertise.clone()]) {
+        if server::runs_elsewhere(member.tls(), &address, raft_id).await {
+            return Err(Error::Clone(address));
+        }
+    }
+
+    Listening::on(listen).map_err(Error::io("listen on", listen))
+}
+
 /// A random Raft id; never 0.
 pub(crate) fn new_raft_id() -> u64 {
     use rand::RngExt;
     rand::rng().random_range(1..=u64::MAX >> 1)
 }
 
-/// Saves the cluster settings that the node needs at its next start: the unlock key and the Raft
-/// timing.
+/// Saves the cluster settings that the node needs at its next start: the unlock key, the Raft
+/// timing, and whether there are other nodes.
 async fn keep_settings(member: Member, manager: Manager) {
     let mut version = manager.replica().version();
     loop {
@@ -127,6 +147,8 @@ async fn keep_settings(member: Member, manager: Manager) {
         let view = manager.replica().view();
         if let Some(cluster) = view.cluster() {
             let key = Some(cluster.unlock_key.as_str()).filter(|key| !key.is_empty());
+            let mut nodes = view.nodes().iter();
+            let is_alone = nodes.all(|node| node.id == manager.node_id());
             let kept = key
                 .map(str::parse::<UnlockKey>)
                 .transpose()
@@ -134,8 +156,9 @@ async fn keep_settings(member: Member, manager: Manager) {
                 .and_then(|key| {
                     member.set_unlock_key(key)?;
                     member.change_state(|state| {
-                        (state.heartbeat_ms, state.election_ms) =
-                            (cluster.spec.heartbeat_ms, cluster.spec.election_ms)
+                        state.heartbeat_ms = cluster.spec.heartbeat_ms;
+                        state.election_ms = cluster.spec.election_ms;
+                        state.is_alone = is_alone;
                     })
                 });
             if let Err(reason) = kept {
@@ -145,6 +168,8 @@ async fn keep_settings(member: Member, manager: Manager) {
                 );
             }
         }
+        drop(view);
+
         if version.changed().await.is_err() {
             return;
         }

@@ -23,8 +23,12 @@ struct Inner {
     files: Files,
     data_key: DataKey,
     state: Mutex<NodeState>,
+    /// Follows [`NodeState::is_alone`].
+    is_alone: watch::Sender<bool>,
     unlock_key: Mutex<Option<UnlockKey>>,
     manager: watch::Sender<Option<Manager>>,
+    /// The listen address with which the manager was started.
+    manager_listen: Mutex<String>,
     /// Saves cluster settings while there is a manager.
     settings_task: Mutex<Option<JoinHandle<()>>>,
     /// Why it has no manager though it should have one; empty otherwise.
@@ -69,9 +73,11 @@ impl Member {
             tls,
             files,
             data_key,
+            is_alone: watch::Sender::new(state.is_alone),
             state: Mutex::new(state),
             unlock_key: Mutex::new(unlock_key),
             manager: watch::Sender::new(None),
+            manager_listen: Mutex::default(),
             settings_task: Mutex::default(),
             manager_error: Mutex::default(),
             session_error: watch::Sender::new("it has not reached a manager yet".to_owned()),
@@ -157,8 +163,20 @@ impl Member {
         self.0.manager.subscribe()
     }
 
-    /// Sets the running manager. `settings_task` ends with it.
-    pub(crate) fn set_manager(&self, manager: Manager, settings_task: JoinHandle<()>) {
+    /// Returns whether a manager runs, and listens at an address that this node no longer has.
+    pub(crate) fn has_stale_listener(&self) -> bool {
+        let listen = self.state().listen;
+        self.manager().is_some() && *lock(&self.0.manager_listen) != listen
+    }
+
+    /// Sets the running manager, which listens at `listen`. `settings_task` ends with it.
+    pub(crate) fn set_manager(
+        &self,
+        manager: Manager,
+        listen: String,
+        settings_task: JoinHandle<()>,
+    ) {
+        *lock(&self.0.manager_listen) = listen;
         self.0.manager.send_replace(Some(manager));
         *lock(&self.0.settings_task) = Some(settings_task);
     }
@@ -242,6 +260,28 @@ impl Member {
         lock(&self.0.tasks).push(tokio::spawn(task));
     }
 
+    /// Watches whether this is the only node of its cluster.
+    pub(crate) fn watch_is_alone(&self) -> watch::Receiver<bool> {
+        self.0.is_alone.subscribe()
+    }
+
+    /// Runs a task whenever the cluster has other nodes, and drops it when the last one has gone.
+    pub(crate) fn spawn_unless_alone<F>(&self, start: impl Fn() -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send,
+    {
+        let mut is_alone = self.watch_is_alone();
+        self.spawn(async move {
+            while is_alone.wait_for(|is_alone| !is_alone).await.is_ok() {
+                let task = start();
+                tokio::select! {
+                    () = task => return,
+                    _ = is_alone.wait_for(|is_alone| *is_alone) => {}
+                }
+            }
+        });
+    }
+
     pub(crate) fn abort_tasks(&self) {
         for task in lock(&self.0.tasks).drain(..) {
             task.abort();
@@ -255,6 +295,9 @@ impl Member {
         change(&mut changed);
         if changed != *state {
             self.0.files.save(&changed)?;
+            if changed.is_alone != state.is_alone {
+                self.0.is_alone.send_replace(changed.is_alone);
+            }
             *state = changed;
         }
         Ok(())

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use api::v1::{PathFault, PeerPath, path_fault};
 use gossip::{Fault, OverlayLink, PathPlan, PathReport};
+use tokio::sync::watch;
 use worker::OverlayPath;
 
 use crate::addresses;
@@ -66,11 +67,16 @@ fn fault(fault: Fault) -> PathFault {
     PathFault { kind: Some(kind) }
 }
 
-/// Keeps the firewalls of this host open for other nodes, until the future is dropped.
-pub(crate) async fn keep_ports_open(options: Options) {
+/// Keeps the firewalls of this host open while there are other nodes, until the future is dropped.
+pub(crate) async fn keep_ports_open(options: Options, mut is_alone: watch::Receiver<bool>) {
     loop {
-        open_ports(&options, true);
-        tokio::time::sleep(FIREWALL_INTERVAL).await;
+        let has_others = !*is_alone.borrow_and_update();
+        open_ports(&options, has_others);
+
+        tokio::select! {
+            changed = is_alone.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(FIREWALL_INTERVAL), if has_others => {}
+        }
     }
 }
 

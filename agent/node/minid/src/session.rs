@@ -46,7 +46,7 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
     let mut connection: Option<ManagerConnection> = None;
     // Whether no known manager has answered.
     let mut is_lost = false;
-    let mut storage = daemon.machine().scan_storage();
+    let mut storage = daemon.machine().scan_storage(&member);
     loop {
         if managers.is_empty() {
             managers = candidates(&member, is_lost);

@@ -99,7 +99,7 @@ impl Machine for SimulatedMachine {
         AddressChanges::default()
     }
 
-    fn scan_storage(&self) -> StorageScanner {
+    fn scan_storage(&self, _: &Member) -> StorageScanner {
         StorageScanner::of_empty_host()
     }
 }

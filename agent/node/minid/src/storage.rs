@@ -29,10 +29,10 @@ pub(crate) struct StorageScanner {
 
 impl StorageScanner {
     /// Starts the thread, which waits for the first query.
-    pub(crate) fn start(config: Config) -> Self {
+    pub(crate) fn start(config: Config, is_alone: watch::Receiver<bool>) -> Self {
         let (queries, received) = mpsc::channel();
         let (sender, answers) = watch::channel(None);
-        std::thread::spawn(move || answer(&config, &received, &sender));
+        std::thread::spawn(move || answer(&config, &is_alone, &received, &sender));
         StorageScanner {
             query: None,
             // The thread runs as long as the sender exists.
@@ -80,6 +80,7 @@ impl StorageScanner {
 
 fn answer(
     config: &Config,
+    is_alone: &watch::Receiver<bool>,
     queries: &mpsc::Receiver<StorageQuery>,
     answers: &watch::Sender<Answer>,
 ) {
@@ -91,7 +92,12 @@ fn answer(
     // Finding them takes reading all containers, and they only matter for a new deployment.
     let mut projects = find_projects(config);
     loop {
-        let storage = match scan(&config.data_root, &query.paths) {
+        let reserve = if *is_alone.borrow() {
+            spec::disk::LAST_RESERVE
+        } else {
+            spec::disk::RESERVE
+        };
+        let storage = match scan(&config.data_root, &query.paths, reserve) {
             Ok(storage) => Some(NodeStorage {
                 project_writers: projects.writers.clone(),
                 projects: projects.names.iter().cloned().collect(),
@@ -182,7 +188,7 @@ fn find_projects(config: &Config) -> Projects {
     })
 }
 
-fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
+fn scan(data_root: &Path, paths: &[String], reserve: u64) -> engine::Result<NodeStorage> {
     let mut storage = NodeStorage::default();
     for (name, is_local) in engine::named_volumes(data_root)? {
         let list = if is_local {
@@ -205,7 +211,7 @@ fn scan(data_root: &Path, paths: &[String]) -> engine::Result<NodeStorage> {
         let directory = directory.display().to_string();
         storage.uploaded_data.insert(project, directory);
     }
-    if let Some(fault) = engine::disk_fault(data_root) {
+    if let Some(fault) = engine::disk_fault(data_root, reserve) {
         storage.fault = fault.to_owned();
     }
     Ok(storage.sorted())
@@ -239,7 +245,7 @@ mod tests {
             "new-disk",
             "empty",
         ];
-        let storage = scan(root.path(), &asked.map(path)).unwrap();
+        let storage = scan(root.path(), &asked.map(path), 0).unwrap();
         assert_eq!(storage.local, ["used", "used/file"].map(path));
         assert_eq!(storage.empty, ["empty", "new-disk"].map(path));
     }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::v1::{InitReply, InitRequest};
+use api::v1::{InitReply, InitRequest, OpenClusterRequest};
 use client::Client;
 use console::{print_error, warn};
 use model::{Availability, ClusterSpec};
@@ -13,7 +13,7 @@ use super::settings::Settings;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-/// Create a cluster with this host as its first manager
+/// Create a cluster with this host as its first manager, or open its cluster for other hosts
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -111,13 +111,17 @@ fn report_inherited(made: &InitReply) -> Result<(), Failure> {
 pub(super) const OLD_TASKS_WARNING: &str = "warning: nodes that do not reconnect by themselves keep running their old tasks, next to the tasks that replace them: \
      see `minictl node ls`, and run `minictl cluster leave --force` on the nodes that stay Down";
 
-/// Makes a cluster on the daemon.
+/// Creates a cluster on the daemon, or opens the one that it has created for itself.
 pub(crate) fn create_cluster(
     client: &Client,
     addresses: &AddressArgs,
     spec: ClusterSpec,
     force: bool,
 ) -> Result<InitReply, Failure> {
+    if !force && client.host()?.is_closed {
+        return open_cluster(client, addresses, &spec);
+    }
+
     let request = InitRequest {
         advertise_address: addresses.advertise_addr.clone(),
         listen_address: addresses.listen_addr.clone(),
@@ -129,15 +133,44 @@ pub(crate) fn create_cluster(
     Ok(client.init(request)?)
 }
 
+/// Opens the cluster of a single server for other hosts.
+fn open_cluster(
+    client: &Client,
+    addresses: &AddressArgs,
+    spec: &ClusterSpec,
+) -> Result<InitReply, Failure> {
+    if *spec != ClusterSpec::standard() || addresses.availability != Availability::Active {
+        return Err(Failure::new(
+            "this host is a cluster of one node already, and keeps its settings; give only its addresses here, \
+             and change the rest with `minictl cluster update` and `minictl node update`",
+        ));
+    }
+
+    let reply = client.open_cluster(OpenClusterRequest {
+        advertise_address: addresses.advertise_addr.clone(),
+        listen_address: addresses.listen_addr.clone(),
+        peer: String::new(),
+    })?;
+    reply.opened.ok_or_else(|| {
+        Failure::new(
+            "another command has opened the cluster meanwhile; `minictl info` shows its address",
+        )
+    })
+}
+
 /// The output after a cluster was created.
 pub(super) fn init_message(made: &InitReply) -> String {
     let mut text = format!(
         "Cluster initialized: current node ({}) is now a manager.\n\n",
         made.node_id
     );
-    text.push_str("To add a worker to this cluster, run the following command:\n\n");
-    text.push_str(&join_command(&made.worker_token, &made.address));
-    text.push_str("\nTo add a manager to this cluster, run 'minictl cluster join-token manager' and follow the instructions.\n");
+    if api::connect::is_local(&made.address) {
+        text.push_str("It opens no port of its own. `minictl node add` adds more servers.\n");
+    } else {
+        text.push_str("To add a worker to this cluster, run the following command:\n\n");
+        text.push_str(&join_command(&made.worker_token, &made.address));
+        text.push_str("\nTo add a manager to this cluster, run 'minictl cluster join-token manager' and follow the instructions.\n");
+    }
     if !made.unlock_key.is_empty() {
         text.push_str(&unlock_key_message(&made.unlock_key));
     }

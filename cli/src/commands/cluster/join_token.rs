@@ -4,6 +4,7 @@ use api::v1::{GetJoinTokensRequest, RotateJoinTokenRequest};
 use model::NodeRole;
 
 use super::messages::join_command;
+use super::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -30,6 +31,8 @@ fn role(word: &str) -> Result<NodeRole, Failure> {
 /// Prints the token, or the whole command.
 pub(crate) fn join_token(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
+    single::open(&client, None, invocation)?;
+
     let reply = if args.rotate {
         let request = RotateJoinTokenRequest {
             role: args.role.into(),

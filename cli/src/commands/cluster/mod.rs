@@ -12,6 +12,7 @@ mod recovery;
 mod repository;
 mod restore;
 pub(crate) mod settings;
+pub(crate) mod single;
 mod status;
 mod unlock;
 mod unlock_key;

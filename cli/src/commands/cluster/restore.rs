@@ -81,9 +81,11 @@ pub(crate) fn restore(args: &Args, invocation: &Invocation) -> Outcome {
     let restored = client.restore(tokio_stream::iter(messages))?;
     let address = restored.address.clone();
     show(restored)?;
-    print(&format!(
-        "\nDeploy keys have the addresses of the old managers. If those have changed, set MINI_HOST=tcp://{address} beside MINI_KEY.\n"
-    ))?;
+    if !api::connect::is_local(&address) {
+        print(&format!(
+            "\nDeploy keys have the addresses of the old managers. If those have changed, set MINI_HOST=tcp://{address} beside MINI_KEY.\n"
+        ))?;
+    }
     if old_nodes == Requested::Keep {
         print_error(OLD_TASKS_WARNING);
     }

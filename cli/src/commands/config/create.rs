@@ -4,6 +4,7 @@ use api::v1::CreateConfigRequest;
 use console::announce_input;
 use model::ConfigSpec;
 
+use crate::commands::cluster::single;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::pairs;
@@ -34,7 +35,7 @@ pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
         data: read_file(&args.file, u64::MAX)?.into(),
     };
     let request = CreateConfigRequest { spec: Some(spec) };
-    let reply = invocation.client()?.create_config(request)?;
+    let reply = single::ensure(invocation)?.create_config(request)?;
     print(&format!("{}\n", reply.config.unwrap_or_default().id))?;
     Ok(0)
 }

@@ -10,6 +10,7 @@ use model::DeployKey;
 use model::key::Resource;
 use spec::duration::Span;
 
+use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -63,7 +64,10 @@ pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
             key.name
         )));
     }
-    let (credential, missing) = issue(&invocation.client()?, key, args.expires.0)?;
+
+    let client = single::ensure(invocation)?;
+    single::open(&client, None, invocation)?;
+    let (credential, missing) = issue(&client, key, args.expires.0)?;
 
     if !missing.is_empty() && !args.read_only {
         warn(&format!(

@@ -10,7 +10,7 @@ use provision::{Server, wait};
 
 use super::requests;
 use super::role::Role;
-use crate::commands::cluster::{AddressArgs, join_cluster};
+use crate::commands::cluster::{AddressArgs, join_cluster, single};
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -41,7 +41,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn add(args: &Args, invocation: &Invocation) -> Outcome {
-    let client = invocation.client()?;
+    let client = single::ensure(invocation)?;
     let server = &args.server;
     let id = join(args, &client, invocation)?;
     let (node, _) = requests::get(&client, &id)?;
@@ -117,7 +117,8 @@ fn check_paths(client: &Client, view: &NodeView) -> Result<(), Failure> {
 /// Returns the ID of the node, which may have joined in an earlier run.
 fn join(args: &Args, client: &Client, invocation: &Invocation) -> Result<String, Failure> {
     let server = &args.server;
-    let reply = client.get_join_tokens(GetJoinTokensRequest {})?;
+    // Only a manager knows the tokens, so this fails early on any other host.
+    client.get_join_tokens(GetJoinTokensRequest {})?;
     let facts = server.facts()?;
     if !facts.node_id().is_empty() {
         return match requests::get(client, facts.node_id()) {
@@ -136,6 +137,9 @@ fn join(args: &Args, client: &Client, invocation: &Invocation) -> Result<String,
         args.package.as_deref(),
         !args.addresses.listen_addr.is_empty(),
     )?;
+
+    single::open(client, server.host_name(), invocation)?;
+    let reply = client.get_join_tokens(GetJoinTokensRequest {})?;
     let tokens = reply.tokens.unwrap_or_default();
     let token = match args.role {
         Role::Worker => tokens.worker,

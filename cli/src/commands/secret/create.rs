@@ -5,6 +5,7 @@ use std::io::{IsTerminal, stdin};
 use api::v1::CreateSecretRequest;
 use model::SecretSpec;
 
+use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::pairs;
@@ -54,7 +55,7 @@ pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
         data: data.into(),
     };
     let request = CreateSecretRequest { spec: Some(spec) };
-    let reply = invocation.client()?.create_secret(request)?;
+    let reply = single::ensure(invocation)?.create_secret(request)?;
     print(&format!("{}\n", reply.secret.unwrap_or_default().id))?;
     Ok(0)
 }

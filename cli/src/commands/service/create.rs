@@ -9,6 +9,7 @@ use waiting::report;
 use super::requests::{ChangedService, WaitArgs};
 use super::spec::{Lists, Settings, new};
 use crate::arguments::reach::Reach;
+use crate::commands::cluster::single;
 use crate::failure::{Outcome, print_id};
 use crate::invocation::Invocation;
 use crate::registry::{RegistryArgs, Resolve};
@@ -109,7 +110,7 @@ pub(crate) fn create(args: &Args, invocation: &Invocation) -> Outcome {
     };
     args.registry
         .prepare([&mut spec], &[], resolve, invocation)?;
-    let client = invocation.client()?;
+    let client = single::ensure(invocation)?;
     let request = CreateServiceRequest { spec: Some(spec) };
     let reply = client.create_service(request)?;
     reply.warnings.iter().for_each(|warning| warn(warning));

@@ -33,8 +33,9 @@ impl Args {
 }
 
 pub(crate) fn plan(args: &Args, invocation: &Invocation) -> Outcome {
+    let files = args.deploy.load(invocation)?;
     let client = invocation.client()?;
-    let spec = args.deploy.spec(&client, true, invocation)?;
+    let spec = args.deploy.spec(&files, &client, true, invocation)?;
     show_plan(&client, spec)
 }
 

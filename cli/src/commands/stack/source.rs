@@ -187,16 +187,23 @@ impl DeployArgs {
             })])
     }
 
-    /// Returns [the spec](DeployOptions::spec) of the files that the command line names.
+    /// Loads the files that the command line names.
+    pub(super) fn load(&self, invocation: &Invocation) -> Result<StackFiles, Failure> {
+        let request = self.files.request(&invocation.caller)?;
+        let loaded = load(&request)?;
+        Ok(StackFiles::new(loaded.stack, loaded.sources, &request))
+    }
+
+    /// Returns [the spec](DeployOptions::spec) of all services in these files.
     pub(super) fn spec(
         &self,
+        files: &StackFiles,
         client: &Client,
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<StackSpec, Failure> {
-        let request = self.files.request(&invocation.caller)?;
         self.options
-            .spec(&request, Selection::default(), client, is_plan, invocation)
+            .complete(files, Selection::default(), client, is_plan, invocation)
     }
 }
 

@@ -18,6 +18,7 @@ use super::source::{DeployArgs, deploy};
 use super::{failure_log, requests};
 use crate::arguments::reach::Reach;
 use crate::commands::certificate::scope::{self, Scope};
+use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -76,8 +77,16 @@ impl Args {
 }
 
 pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
-    let client = invocation.client()?;
-    let mut spec = args.deploy.spec(&client, args.dry_run, invocation)?;
+    let files = args.deploy.load(invocation)?;
+    let client = if args.dry_run {
+        invocation.client()?
+    } else {
+        single::ensure(invocation)?
+    };
+
+    let mut spec = args
+        .deploy
+        .spec(&files, &client, args.dry_run, invocation)?;
     spec.monitor_ms = args.monitor.map(spec::duration::whole_millis);
     spec.rolls_like_swarm = args.rolls_like_swarm;
     if args.dry_run {

@@ -48,7 +48,9 @@ pub(crate) fn lines(answer: &HostResult) -> Vec<(&'static str, String)> {
         lines.push((" Managers:", host.managers.to_string()));
         lines.push((" Nodes:", host.nodes.to_string()));
     }
-    if !host.advertise_address.is_empty() {
+    if host.is_closed {
+        lines.push((" Address:", "none (closed to other hosts)".to_owned()));
+    } else if !host.advertise_address.is_empty() {
         lines.push((" Address:", host.advertise_address.clone()));
     }
     lines.push((" Reached at:", host.manager_addresses.join(", ")));

@@ -52,12 +52,33 @@ pub(super) fn succession(view: &View) -> Result<Vec<Change>, Status> {
 
 /// Returns the names of the nodes in a backup that still accept connections.
 pub async fn answering_nodes(state: &State) -> Vec<String> {
-    let silent = probe::silent_nodes(state, probe::GOSSIP_PORT).await;
+    if is_closed(state) {
+        return Vec::new();
+    }
+
+    // The only node of a cluster takes no part in any gossip.
+    let port = only_manager_address(state)
+        .and_then(|address| address.rsplit_once(':')?.1.parse().ok())
+        .unwrap_or(probe::GOSSIP_PORT);
+    let silent = probe::silent_nodes(state, port).await;
     let asked = state.nodes().iter().filter(|node| probe::is_asked(node));
     asked
         .filter(|node| !silent.contains(&node.id))
         .map(|node| node.description.hostname.clone())
         .collect()
+}
+
+/// Returns whether a state is that of a closed cluster, whose node can't be reached from another
+/// host.
+pub fn is_closed(state: &State) -> bool {
+    only_manager_address(state).is_some_and(api::connect::is_local)
+}
+
+/// Returns the address of the manager, if the cluster has no other node.
+fn only_manager_address(state: &State) -> Option<&str> {
+    let nodes = state.nodes();
+    let only = nodes.iter().next().filter(|_| nodes.len() == 1)?;
+    Some(&only.member.as_ref()?.address)
 }
 
 fn no_cluster() -> Status {

@@ -20,7 +20,7 @@ use crate::manager::{Manager, ManagerError, Storage};
 use crate::replica::Replica;
 
 pub use file::{BackupError, read, write};
-pub use inherit::{OldNodes, answering_nodes, inherit};
+pub use inherit::{OldNodes, answering_nodes, inherit, is_closed};
 pub use orchestrator::volumes::DataWithoutBackups;
 pub use scheduled::Repositories;
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use api::refusal;
-use consensus::{Consensus, Member, Setup, StartError, Timings};
+use consensus::{Consensus, Member, Setup, SnapshotError, StartError, Timings};
 use identity::DataKey;
 use model::volume::StoredAttempt;
 use model::{ClusterSpec, VolumeOrders};
@@ -96,6 +96,17 @@ pub enum ManagerError {
     /// The log was replaced by force, and that failed.
     #[error(transparent)]
     Force(#[from] consensus::ForceError),
+}
+
+impl ManagerError {
+    /// Returns whether data on the disk has changed, so that no further attempt can succeed.
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            ManagerError::Log(WalError::Corrupt { .. })
+                | ManagerError::Consensus(StartError::Snapshot(SnapshotError::Damaged { .. }))
+        )
+    }
 }
 
 /// A manager at work; clones are the same manager.

@@ -1,6 +1,7 @@
 //! The segments of the log.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,6 +16,8 @@ use crate::{Cipher, Options};
 mod recovery;
 
 const DRAFT: &str = "draft.seg";
+/// The size of a segment on a disk that has no room for a usual one, in bytes.
+const SMALL_SEGMENT_BYTES: u64 = 256 << 10;
 
 /// A repair during opening: a write that a crash had interrupted was removed. It was never
 /// acknowledged.
@@ -209,16 +212,15 @@ impl<D: Disk> Segments<D> {
         beginning.extend_from_slice(&vote);
         beginning.extend_from_slice(&to.to_le_bytes());
         beginning.extend_from_slice(&marker);
-        let capacity = self.segment_bytes.max(
-            needed + (format::HEADER + format::FRAME + format::FIXED + beginning.len()) as u64,
-        );
+        let least =
+            needed + (format::HEADER + format::FRAME + format::FIXED + beginning.len()) as u64;
+        let (file, capacity) = self
+            .create_draft(least)
+            .map_err(WalError::io("create", &name))?;
+
         let mut bytes = format::header(self.sequence, capacity).to_vec();
         format::push(&mut bytes, Kind::Start, self.sequence, &[&beginning]);
         let (payloads, last) = self.frame(&mut bytes, self.sequence + 1, 0, records);
-        let file = self
-            .disk
-            .create(DRAFT, capacity)
-            .map_err(WalError::io("create", &name))?;
         file.write_at(&bytes, 0)
             .map_err(WalError::io("write", &name))?;
         file.sync_data().map_err(WalError::io("sync", &name))?;
@@ -244,6 +246,20 @@ impl<D: Disk> Segments<D> {
             payloads,
             new: Some(file),
         })
+    }
+
+    /// Creates the file of the next segment, with at least `least` bytes. Returns it with its size.
+    fn create_draft(&self, least: u64) -> io::Result<(D::File, u64)> {
+        let usual = least.max(self.segment_bytes);
+        let small = least.max(SMALL_SEGMENT_BYTES);
+        match self.disk.create(DRAFT, usual) {
+            // Without its manager, a single server can't start its tasks after a reboot.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull && small < usual => {
+                self.disk.remove(DRAFT).map_err(|_| error)?;
+                Ok((self.disk.create(DRAFT, small)?, small))
+            }
+            created => Ok((created?, usual)),
+        }
     }
 
     /// Appends records and their commit to a buffer that will be written at `base`. Returns the

@@ -9,8 +9,6 @@ use nix::sys::statvfs::statvfs;
 use spec::units::binary;
 
 /// The free bytes below which no container should be added. On a small disk, the limit is a
-/// fiftieth of its size.
-const FULL_BELOW: u64 = 64 << 20;
 /// The free bytes below which many images can't be pulled.
 const LOW_BELOW: u64 = 512 << 20;
 
@@ -43,7 +41,13 @@ impl Disk {
 
     /// Why no container should be added: it is `full` or `read-only`.
     pub fn fault(&self) -> Option<&'static str> {
-        let is_full = self.available < FULL_BELOW.min((self.used + self.available) / 50);
+        self.fault_with_reserve(spec::disk::RESERVE)
+    }
+
+    /// Returns the [fault](Self::fault) of a disk that is full below this many free bytes. A small
+    /// disk keeps at most 2 % free.
+    pub(crate) fn fault_with_reserve(&self, reserve: u64) -> Option<&'static str> {
+        let is_full = self.available < reserve.min((self.used + self.available) / 50);
         match self.refusal {
             Some(libc::EROFS | libc::EIO) => Some(spec::disk::READ_ONLY),
             Some(libc::ENOSPC | libc::EDQUOT) => Some(spec::disk::FULL),

@@ -49,9 +49,9 @@ pub fn needed_volumes(data_root: &Path) -> Result<Vec<String>> {
 }
 
 /// Why the disk of a data root, or that of its volumes, takes no new containers: one of the states
-/// in [`spec::disk`].
-pub fn disk_fault(data_root: &Path) -> Option<&'static str> {
-    let fault = |directory: &Path| Disk::of(directory)?.fault();
+/// in [`spec::disk`]. It is full if fewer than `reserve` bytes are free.
+pub fn disk_fault(data_root: &Path, reserve: u64) -> Option<&'static str> {
+    let fault = |directory: &Path| Disk::of(directory)?.fault_with_reserve(reserve);
     fault(&layout::volumes(data_root)).or_else(|| fault(data_root))
 }
 

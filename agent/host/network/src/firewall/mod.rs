@@ -239,16 +239,17 @@ impl Networks {
             uplink = route.link_at(index)?.filter(|link| link.kind == "bridge");
         }
 
+        let endpoints = self.state.has_endpoints()? || !self.state.lingering()?.is_empty();
         let has_ipv6 = |table| self.nft(|nft| nft.has_table(Family::Ip6, table));
         Ok(FirewallRequirements {
             own_forwarding,
             uplink: uplink.map(|link| link.name),
             bridges,
             subnets,
-            endpoints: self.state.has_endpoints()? || !self.state.lingering()?.is_empty(),
+            endpoints,
             transport,
             node: self.state.is_node()?,
-            ipv6: has_ipv6(NAME)? || (transport && has_ipv6(CLUSTER_TABLE)?),
+            ipv6: has_ipv6(NAME)? || ((transport || endpoints) && has_ipv6(CLUSTER_TABLE)?),
             ports: &self.state.open_ports(Ingress::Cluster)?
                 | &self.state.open_ports(Ingress::Host)?,
         })

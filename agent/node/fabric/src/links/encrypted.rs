@@ -30,7 +30,12 @@ impl Encrypted {
 
 impl Links {
     /// Sets up the encrypted transport, if the fabric needs it.
-    pub(super) fn encrypt(&mut self, programmed: &mut Programmed, fabric: &Fabric) -> Result<()> {
+    pub(super) fn encrypt(
+        &mut self,
+        programmed: &mut Programmed,
+        plain: Plain,
+        fabric: &Fabric,
+    ) -> Result<()> {
         if !fabric.encrypts() {
             return Ok(());
         }
@@ -54,11 +59,11 @@ impl Links {
             over: Some(tunnel),
         };
         let mtu = Transport::Encrypted.mtu(underlay.link.mtu);
-        let link = self.set_up(Transport::Encrypted, &wanted, mtu, own, programmed.ipv6)?;
+        let link = self.set_up(Transport::Encrypted, &wanted, mtu, own, plain.ipv6)?;
         programmed
             .entries
             .extend(self.entries(Transport::Encrypted, link, Some(tunnel))?);
-        let mut tunnelled = self.route.neighbours(programmed.link, Some(tunnel))?;
+        let mut tunnelled = self.route.neighbours(plain.link, Some(tunnel))?;
         tunnelled.retain(|neighbour| matches!(neighbour, Neighbour::Fdb(..)));
         programmed
             .entries

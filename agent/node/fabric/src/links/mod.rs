@@ -2,6 +2,8 @@
 //! encrypted; the [entries](plan) for them in the kernel's tables; the bridges of networks that
 //! have endpoints here, and the kernel's settings for routing between them.
 //!
+//! A host without peers has only the bridges, so it needs no VXLAN and opens no port for it.
+//!
 //! Entries are replaced, never deleted and recreated, so packets in flight are not affected. The
 //! programmed state is remembered, so only differences are sent. [`Links::resync`] checks
 //! everything.
@@ -37,11 +39,8 @@ pub(crate) struct Links {
 /// The links and routes as they were programmed.
 struct Programmed {
     own: Host,
-    /// The index of the VXLAN link.
-    link: u32,
-    /// The index of the link that carries it.
-    underlay: u32,
-    ipv6: Ipv6,
+    /// `None` on a host without peers.
+    plain: Option<Plain>,
     /// The encrypted transport, if it is needed and works.
     encrypted: Option<Encrypted>,
     /// Networks that are not routed, each with the reason.
@@ -51,6 +50,16 @@ struct Programmed {
     /// The networks that were checked for overlaps, with this host's slices.
     checked: BTreeMap<String, Vec<Ipv4Net>>,
     entries: BTreeSet<Entry>,
+}
+
+/// The plain VXLAN link.
+#[derive(Clone, Copy)]
+struct Plain {
+    /// The index of the link.
+    link: u32,
+    /// The index of the link that carries it.
+    underlay: u32,
+    ipv6: Ipv6,
 }
 
 /// Whether IPv6 packets go to other hosts.
@@ -130,9 +139,40 @@ impl Links {
             _ => self.find(fabric)?,
         };
         let mut programmed = self.update_slices(programmed, fabric)?;
-        if let Err(error) = self.encrypt(&mut programmed, fabric) {
+        if let Some(plain) = programmed.plain {
+            self.connect_peers(&mut programmed, plain, fabric)?;
+        }
+
+        let refused = programmed.refused.iter().map(|(_, reason)| reason.clone());
+        let problems = programmed
+            .problems
+            .iter()
+            .map(|problem| problem.reason.clone());
+        let mut warnings: Vec<String> = refused.chain(problems).collect();
+        if programmed
+            .plain
+            .is_some_and(|plain| plain.ipv6 == Ipv6::TooSmall)
+        {
+            warnings.push(format!(
+                "packets between nodes are too small for IPv6, which needs {IPV6_MIN_MTU} bytes and what encloses them: \
+                 networks that have IPv6 are reached only by IPv4"
+            ));
+        }
+        self.programmed = Some(programmed);
+        Ok(warnings)
+    }
+
+    /// Sets up the encrypted transport, and the entries that lead to the other hosts.
+    fn connect_peers(
+        &mut self,
+        programmed: &mut Programmed,
+        plain: Plain,
+        fabric: &Fabric,
+    ) -> Result<()> {
+        if let Err(error) = self.encrypt(programmed, plain, fabric) {
             programmed.problems.extend(without_tunnel(fabric, &error));
         }
+
         let refused = programmed.refused.iter();
         let refused = refused.map(|(id, _)| id.as_str()).collect();
         let transports = match programmed.encrypted {
@@ -140,14 +180,15 @@ impl Links {
             None => &Transport::ALL[..1],
         };
         let mut wanted = plan::entries(fabric, transports, &refused);
-        if programmed.ipv6 == Ipv6::Carried
+        if plain.ipv6 == Ipv6::Carried
             && let Some(part) = ipv6::part(fabric)
         {
             let entries = plan::entries(&part, transports, &refused);
             wanted.extend(Mirror::of(&part).entries(&entries));
         }
+
         let links = LinkIndexes {
-            plain: programmed.link,
+            plain: plain.link,
             encrypted: programmed.encrypted.as_ref().map(Encrypted::indexes),
         };
         let changes = plan::changes(&wanted, &programmed.entries, links);
@@ -161,23 +202,8 @@ impl Links {
                     error.in_full()
                 ),
             }));
-        let refused = programmed.refused.iter().map(|(_, reason)| reason.clone());
-        let problems = programmed
-            .problems
-            .iter()
-            .map(|problem| problem.reason.clone());
-        let mut warnings: Vec<String> = refused.chain(problems).collect();
-        if programmed.ipv6 == Ipv6::TooSmall {
-            warnings.push(format!(
-                "packets between nodes are too small for IPv6, which needs {IPV6_MIN_MTU} bytes and what encloses them: \
-                 networks that have IPv6 are reached only by IPv4"
-            ));
-        }
-        self.programmed = Some(Programmed {
-            entries: wanted,
-            ..programmed
-        });
-        Ok(warnings)
+        programmed.entries = wanted;
+        Ok(())
     }
 
     /// [`program`](Self::program), but checks everything and repairs external changes.
@@ -209,32 +235,34 @@ impl Links {
     /// have endpoints.
     pub(crate) fn remove(&mut self) -> Result<()> {
         self.programmed = None;
+        self.remove_transports()?;
+        self.networks.sweep()
+    }
+
+    /// Deletes the links and the rules that lead to other hosts.
+    fn remove_transports(&mut self) -> Result<()> {
         let rules = self.route.rules()?;
         self.route
             .apply_all(rules.iter().map(|rule| rule.delete()).collect())?;
         // Its routes and neighbours are deleted with the link.
         self.route.delete_link(VXLAN_LINK)?;
-        self.unencrypt()?;
-        self.networks.sweep()
+        self.unencrypt()
     }
 
     /// Whether all links are there, and as large as they can be.
     fn is_current(&mut self, programmed: &Programmed, fabric: &Fabric) -> Result<bool> {
-        let link = self.route.link(VXLAN_LINK)?;
-        let underlay = self.route.link_at(programmed.underlay)?;
-        let (Some(link), Some(underlay)) = (link, underlay) else {
-            return Ok(false);
+        let are_transports_current = match programmed.plain {
+            None => fabric.peers.is_empty(),
+            Some(_) if fabric.peers.is_empty() => false,
+            Some(plain) => self.are_transports_current(programmed, plain, fabric)?,
         };
-        if programmed.own != fabric.own
+        if !are_transports_current
+            || programmed.own != fabric.own
             || !programmed.problems.is_empty()
-            || link.index != programmed.link
-            || !link.up
-            || link.mtu != plain_mtu(fabric, underlay.mtu)
-            || programmed.ipv6 != Ipv6::of(fabric, underlay.mtu)
-            || !self.is_encryption_current(programmed, fabric, underlay.mtu)?
         {
             return Ok(false);
         }
+
         for bridge in fabric.networks.values().filter_map(|n| n.bridge.as_ref()) {
             if self.route.link(bridge)?.is_none() && self.networks.has_endpoints_on(bridge)? {
                 return Ok(false);
@@ -243,11 +271,57 @@ impl Links {
         Ok(true)
     }
 
+    fn are_transports_current(
+        &mut self,
+        programmed: &Programmed,
+        plain: Plain,
+        fabric: &Fabric,
+    ) -> Result<bool> {
+        let link = self.route.link(VXLAN_LINK)?;
+        let underlay = self.route.link_at(plain.underlay)?;
+        let (Some(link), Some(underlay)) = (link, underlay) else {
+            return Ok(false);
+        };
+
+        Ok(link.index == plain.link
+            && link.up
+            && link.mtu == plain_mtu(fabric, underlay.mtu)
+            && plain.ipv6 == Ipv6::of(fabric, underlay.mtu)
+            && self.is_encryption_current(programmed, fabric, underlay.mtu)?)
+    }
+
     /// Sets up the plain VXLAN link, the bridges and the host's settings, and reads the entries
     /// that are there.
     fn find(&mut self, fabric: &Fabric) -> Result<Programmed> {
-        let underlay = self.underlay(fabric.own.address)?;
+        let mut entries = BTreeSet::new();
+        let plain = if fabric.peers.is_empty() {
+            self.remove_transports()?;
+            None
+        } else {
+            let plain = self.set_up_plain(fabric)?;
+            entries.extend(self.entries(Transport::Plain, plain.link, None)?);
+            entries.extend(self.route.rules()?.into_iter().map(Entry::Rule));
+            if !fabric.encrypts() {
+                self.unencrypt()?;
+            }
+            Some(plain)
+        };
+
+        Ok(Programmed {
+            own: fabric.own.clone(),
+            plain,
+            encrypted: None,
+            refused: Vec::new(),
+            problems: self.networks.restore_overlays(&mut self.route)?,
+            checked: BTreeMap::new(),
+            entries,
+        })
+    }
+
+    /// Sets up the plain VXLAN link, and lets the host forward for others.
+    fn set_up_plain(&mut self, fabric: &Fabric) -> Result<Plain> {
         let own = fabric.own.address;
+        let underlay = self.underlay(own)?;
         let wanted = Vxlan {
             id: Transport::Plain.vni(),
             port: Transport::Plain.port(),
@@ -257,25 +331,13 @@ impl Links {
         };
         let mtu = plain_mtu(fabric, underlay.link.mtu);
         let ipv6 = Ipv6::of(fabric, underlay.link.mtu);
+
         let link = self.set_up(Transport::Plain, &wanted, mtu, own, ipv6)?;
         self.networks.enable_forwarding(ipv6 == Ipv6::Carried)?;
-        let problems = self.networks.restore_overlays(&mut self.route)?;
-        let rules = self.route.rules()?.into_iter().map(Entry::Rule);
-        let mut entries = self.entries(Transport::Plain, link, None)?;
-        entries.extend(rules);
-        if !fabric.encrypts() {
-            self.unencrypt()?;
-        }
-        Ok(Programmed {
-            own: fabric.own.clone(),
+        Ok(Plain {
             link,
             underlay: underlay.link.index,
             ipv6,
-            encrypted: None,
-            refused: Vec::new(),
-            problems,
-            checked: BTreeMap::new(),
-            entries,
         })
     }
 

@@ -7,14 +7,15 @@ use identity::{
 };
 use jiff::{SignedDuration, Timestamp};
 use model::{
-    Certificate, Cluster, ClusterSpec, JoinTokens, ManagerMember, Node, NodeRole, NodeSpec,
-    NodeState as Seen, NodeStatus,
+    Availability, Certificate, Cluster, ClusterSpec, JoinTokens, ManagerMember, Node, NodeRole,
+    NodeSpec, NodeState as Seen, NodeStatus,
 };
+use server::Manager;
 use store::Change;
 use tonic::Status;
 
 use super::{Host, internal};
-use crate::addresses;
+use crate::addresses::ManagerAddresses;
 use crate::daemon::Phase;
 use crate::files::NodeState;
 use crate::manager::new_raft_id;
@@ -26,35 +27,68 @@ impl Host {
             return self.force_cluster(&request).await;
         }
         self.must_be_inactive()?;
-        let (listen, advertise) = addresses::choose(
+        let addresses = self.addresses_of(&request)?;
+        let spec = request.spec.unwrap_or_else(ClusterSpec::standard);
+        self.found(spec, request.availability, Some(addresses))
+            .await
+    }
+
+    /// Creates a closed cluster. Returns `None` if this host belongs to a cluster already.
+    pub(super) async fn ensure_cluster(&self) -> Result<Option<InitReply>, Status> {
+        // A cluster that another request is creating counts only when that is done.
+        if self.0.manager().is_ok_and(|manager| is_founded(&manager)) {
+            return Ok(None);
+        }
+        let _changing = self.0.lock().await;
+        if !matches!(self.0.phase(), Phase::Inactive) {
+            return Ok(None);
+        }
+
+        let availability = Availability::Active.into();
+        let created = self.found(ClusterSpec::standard(), availability, None);
+        created.await.map(Some)
+    }
+
+    /// Returns the addresses that a request names, or the default ones.
+    pub(super) fn addresses_of(&self, request: &InitRequest) -> Result<ManagerAddresses, Status> {
+        ManagerAddresses::open(
             self.0.options(),
             &request.listen_address,
             &request.advertise_address,
-        )?;
-        let spec = request.spec.clone().unwrap_or_else(ClusterSpec::standard);
+        )
+    }
+
+    /// Makes this host the first node of a new cluster, which is closed if it gets no `addresses`.
+    /// The daemon's lock is held.
+    async fn found(
+        &self,
+        spec: ClusterSpec,
+        availability: i32,
+        addresses: Option<ManagerAddresses>,
+    ) -> Result<InitReply, Status> {
         server::check_spec(&spec)?;
         let founded = NewCluster::new(spec)?;
-        let mut node = self.first_node(&founded.cluster, request.availability)?;
-        server::check_pools(&founded.cluster.spec, [&node.0].into_iter())?;
+        let (mut node, credential) = self.first_node(&founded.cluster, availability)?;
+        server::check_pools(&founded.cluster.spec, [&node].into_iter())?;
+
+        let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(&node.id));
         let raft_id = new_raft_id();
-        node.0.member = Some(ManagerMember {
+        node.member = Some(ManagerMember {
             raft_id,
-            address: advertise.clone(),
+            address: addresses.advertise.clone(),
         });
-        let state = NodeState {
+        let mut state = NodeState {
             raft_id: Some(raft_id),
-            advertise: advertise.clone(),
-            is_default_address: request.advertise_address.is_empty()
-                && request.listen_address.is_empty(),
-            listen: listen.to_string(),
-            managers: vec![advertise.clone()],
+            is_alone: true,
             issuer: founded.fingerprint.clone(),
             heartbeat_ms: founded.cluster.spec.heartbeat_ms,
             election_ms: founded.cluster.spec.election_ms,
             ..NodeState::default()
         };
+        state.set_addresses(&addresses);
+
         let identity = Identity {
-            credential: node.1,
+            credential,
             data_key: DataKey::generate(),
         };
         let member = self
@@ -62,7 +96,7 @@ impl Host {
             .await?;
         let objects = vec![
             Change::create(founded.cluster.clone()),
-            Change::create(node.0.clone()),
+            Change::create(node.clone()),
         ];
         let manager = member
             .manager()
@@ -71,7 +105,7 @@ impl Host {
             self.0.reset().await.map_err(Status::internal)?;
             return Err(status);
         }
-        Ok(reply(&founded.cluster, &node.0.id, advertise))
+        Ok(reply(&founded.cluster, &node.id, addresses.advertise))
     }
 
     pub(super) async fn force_cluster(&self, request: &InitRequest) -> Result<InitReply, Status> {
@@ -98,17 +132,9 @@ impl Host {
             server::refuse_beside_majority(&manager).await?;
         }
         if !request.advertise_address.is_empty() || !request.listen_address.is_empty() {
-            let (listen, advertise) = addresses::choose(
-                self.0.options(),
-                &request.listen_address,
-                &request.advertise_address,
-            )?;
+            let addresses = self.addresses_of(request)?;
             member
-                .change_state(|state| {
-                    (state.listen, state.advertise) = (listen.to_string(), advertise);
-                    state.first_address = None;
-                    state.is_default_address = false;
-                })
+                .change_state(|state| state.set_addresses(&addresses))
                 .map_err(Status::internal)?;
         }
         self.0.stop_manager(&member).await;
@@ -178,6 +204,10 @@ impl Host {
         };
         Ok((node, credential))
     }
+}
+
+fn is_founded(manager: &Manager) -> bool {
+    manager.replica().view().cluster().is_some()
 }
 
 /// A cluster that is being created.

@@ -3,6 +3,7 @@
 mod create;
 mod inherit;
 mod leave;
+mod open;
 mod rejoin;
 mod restore;
 
@@ -66,6 +67,33 @@ impl Service for HostService {
             Ok(Response::new(made))
         });
         made.await.map_err(internal)?
+    }
+
+    async fn ensure_cluster(
+        &self,
+        _: Request<EnsureClusterRequest>,
+    ) -> RpcResult<EnsureClusterReply> {
+        let daemon = self.host.0.clone();
+        let ensured = tokio::spawn(async move {
+            let mut created = Host(daemon.clone()).ensure_cluster().await?;
+            if let Some(created) = &mut created {
+                daemon.wait_ready().await;
+                inherit::from_host(daemon.options(), created).await;
+            }
+            Ok(Response::new(EnsureClusterReply { created }))
+        });
+        ensured.await.map_err(internal)?
+    }
+
+    async fn open_cluster(
+        &self,
+        request: Request<OpenClusterRequest>,
+    ) -> RpcResult<OpenClusterReply> {
+        let host = Host(self.host.0.clone());
+        // If the client disconnects, finish anyway: the manager must not stay stopped.
+        let opening = tokio::spawn(async move { host.open_cluster(request.get_ref()).await });
+        let opened = opening.await.map_err(internal)??;
+        Ok(Response::new(OpenClusterReply { opened }))
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> RpcResult<JoinReply> {
@@ -241,7 +269,11 @@ impl Host {
 
     fn describe_member(&self, member: &Member, reply: &mut HostReply) {
         let state = member.state();
-        (reply.advertise_address, reply.manager_addresses) = (state.advertise, state.managers);
+        reply.is_closed = state.is_closed();
+        if !reply.is_closed {
+            reply.advertise_address = state.advertise;
+            reply.manager_addresses = state.managers;
+        }
         reply.error = Some(member.manager_error())
             .filter(|error| !error.is_empty())
             .unwrap_or_else(|| member.session_error());

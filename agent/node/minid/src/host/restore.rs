@@ -11,13 +11,18 @@ use tonic::Status;
 
 use super::Host;
 use super::create::reply;
-use crate::addresses;
+use crate::addresses::ManagerAddresses;
 use crate::files::NodeState;
 use crate::manager::new_raft_id;
+
+const UNKNOWN_OLD_SERVER: &str = "the backup is that of a single server, which can't be asked whether it still runs; \
+    if it does, it may have newer data than the backups, and it keeps running its jobs";
 
 /// A state that is ready for its new cluster.
 pub(super) struct Prepared {
     state: State,
+    /// The addresses of the manager; `None` for a cluster that stays closed.
+    addresses: Option<ManagerAddresses>,
     /// The backup in the repository that it comes from.
     backup: Option<Backup>,
     warnings: Vec<String>,
@@ -34,11 +39,10 @@ impl Host {
         // A download may take long, so what is known to fail afterwards fails now.
         self.must_be_inactive()?;
         let init = request.init.clone().unwrap_or_default();
-        addresses::choose(
-            self.0.options(),
-            &init.listen_address,
-            &init.advertise_address,
-        )?;
+        let has_address = !init.listen_address.is_empty() || !init.advertise_address.is_empty();
+        if has_address {
+            self.addresses_of(&init)?;
+        }
         let (mut state, backup) = match &request.repository {
             Some(backups) => {
                 let wanted = BackupSelector::new(
@@ -57,8 +61,19 @@ impl Host {
             }
         };
         let old_nodes = old_nodes(request, &state).await?;
-        let warnings = backup::inherit(&mut state, old_nodes)?;
+        let was_closed = backup::is_closed(&state);
+        let addresses = if was_closed && !has_address {
+            None
+        } else {
+            Some(self.addresses_of(&init)?)
+        };
+
+        let mut warnings = backup::inherit(&mut state, old_nodes)?;
+        if was_closed && request.old_nodes() == Requested::ForgetIfSilent {
+            warnings.push(UNKNOWN_OLD_SERVER.to_owned());
+        }
         Ok(Prepared {
+            addresses,
             state,
             backup,
             warnings,
@@ -70,7 +85,9 @@ impl Host {
         request: InitRequest,
         prepared: Prepared,
     ) -> Result<RestoreReply, Status> {
-        let made = self.continue_with(request, prepared.state).await?;
+        let made = self
+            .continue_with(request, prepared.state, prepared.addresses)
+            .await?;
         Ok(RestoreReply {
             node_id: made.node_id,
             worker_token: made.worker_token,
@@ -101,24 +118,22 @@ impl Host {
         &self,
         request: InitRequest,
         restored: State,
+        addresses: Option<ManagerAddresses>,
     ) -> Result<InitReply, Status> {
         let _changing = self.0.lock().await;
         self.must_be_inactive()?;
-        let (listen, advertise) = addresses::choose(
-            self.0.options(),
-            &request.listen_address,
-            &request.advertise_address,
-        )?;
         let cluster = restored
             .cluster()
             .cloned()
             .ok_or_else(|| Status::invalid_argument("the backup contains no cluster"))?;
         let (node, credential) = self.first_node(&cluster, request.availability)?;
+        let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(&node.id));
+        let is_alone = restored.nodes().is_empty();
         let raft_id = new_raft_id();
         let founder = BootstrapManager {
             node_id: node.id.clone(),
             raft_id,
-            advertise: advertise.clone(),
+            advertise: addresses.advertise.clone(),
         };
         let identity = Identity {
             credential,
@@ -138,16 +153,15 @@ impl Host {
             self.0.reset().await.map_err(Status::internal)?;
             return Err(Status::failed_precondition(error.to_string()));
         }
-        let state = NodeState {
+        let mut state = NodeState {
             raft_id: Some(raft_id),
-            advertise: advertise.clone(),
-            listen: listen.to_string(),
-            managers: vec![advertise.clone()],
+            is_alone,
             issuer: node.certificate.issuer.clone(),
             heartbeat_ms: cluster.spec.heartbeat_ms,
             election_ms: cluster.spec.election_ms,
             ..NodeState::default()
         };
+        state.set_addresses(&addresses);
         let member = self.install(identity, &cluster.unlock_key, &state).await?;
         let manager = member
             .manager()
@@ -160,7 +174,7 @@ impl Host {
             self.0.reset().await.map_err(Status::internal)?;
             return Err(status);
         }
-        Ok(reply(&cluster, &node.id, advertise))
+        Ok(reply(&cluster, &node.id, addresses.advertise))
     }
 }
 

@@ -34,7 +34,8 @@ const FINDINGS_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) async fn list(manager: &Manager, probe_nodes: bool) -> Result<Vec<Problem>, Status> {
     let view = manager.read().await?;
     let probe = async {
-        if probe_nodes {
+        // The only node doesn't listen on the port, and is the one that answers this request.
+        if probe_nodes && view.nodes().len() > 1 {
             probe::silent_nodes(&view, probe::GOSSIP_PORT).await
         } else {
             BTreeSet::new()

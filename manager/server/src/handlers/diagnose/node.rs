@@ -107,7 +107,8 @@ fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<
         problem(Kind::Unreachable, "was shut down", Advice::text(advice))
     } else if is_down {
         let advice = format!(
-            "start its minid, or remove it with `minictl node rm {id}` if it is gone for good"
+            "start its minid, or remove it with `minictl node rm {id}` if it is gone for good. If its minid runs and finds no manager, because the managers have other addresses now, run there the command that `minictl cluster join-token {}` prints",
+            node.spec.role()
         );
         let cause = format!("is down ({})", status.message);
         problem(Kind::Unreachable, &cause, Advice::text(advice))
