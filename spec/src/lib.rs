@@ -96,3 +96,7 @@ pub const PROJECT_FILES_DIRECTORY: &str = "files";
 
 /// The label with the relative path of the bind mount whose data a stack keeps in a volume.
 pub const PROJECT_PATH_LABEL: &str = "mini.files.path";
+
+/// The label with which Docker Compose and `minictl up` name the project of a container, a network
+/// or a volume.
+pub const COMPOSE_PROJECT_LABEL: &str = "com.docker.compose.project";

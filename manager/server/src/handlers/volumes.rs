@@ -198,6 +198,7 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
         backup_jobs: status.backup_jobs,
         backup_owner: volume.backup_owner().to_owned(),
         stack: (volume.labels.get(model::STACK_LABEL).cloned()).unwrap_or_default(),
+        project: (volume.labels.get(spec::COMPOSE_PROJECT_LABEL).cloned()).unwrap_or_default(),
         project_path: volume.labels.get(model::ProjectFiles::PATH_LABEL).cloned(),
         first_folder: volume.first_folder().map(str::to_owned),
         is_folder: volume.folder().is_some(),

@@ -1,6 +1,6 @@
 //! `minictl compose volumes` for a stack, and what `down --volumes` and `rm --volumes` remove.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::v1::VolumeSummary;
 use client::Client;
@@ -43,7 +43,7 @@ pub(super) fn show(args: VolumesArgs, stack: &Stack) -> Outcome {
 /// Removes the volumes that a stack has created, with their replicas. As for a project, snapshots,
 /// backups and the data of bind mounts stay.
 pub(crate) fn remove(client: &Client, files: &Project, dry_run: bool) -> Outcome {
-    let mut volumes = created_by(client, &files.name)?;
+    let (mut volumes, others) = split_by_owner(list(client)?, &files.name);
     for volume in &volumes {
         let VolumeSummary { name, node, .. } = volume;
         if let Some(path) = volume.project_path.as_ref().filter(|_| !volume.is_folder) {
@@ -58,7 +58,22 @@ pub(crate) fn remove(client: &Client, files: &Project, dry_run: bool) -> Outcome
         is_declared(volume, files)
             || services.any(|one| is_anonymous_volume_of(&one.spec.name, &volume.name))
     });
-    remove_all(client, &volumes, dry_run)
+    let code = remove_all(client, &volumes, dry_run)?;
+
+    // The stack may have used one of these, but so may anything else on their nodes.
+    let mut kept = others;
+    kept.retain(|other| {
+        other.is_on_node
+            && is_declared(other, files)
+            && volumes.iter().all(|own| own.name != other.name)
+    });
+    for VolumeSummary { name, node, .. } in &kept {
+        console::print_error(&format!(
+            "volume {name} on {node} stays, because stack {} has not created it; to remove it, run `minictl volume rm --node {node} {name}`",
+            files.name
+        ));
+    }
+    Ok(if kept.is_empty() { code } else { 1 })
 }
 
 /// Removes the volumes of these services, except those that another one mounts.
@@ -92,9 +107,28 @@ pub(super) fn remove_anonymous(stack: &Stack, services: &[&Service]) -> Outcome 
 }
 
 fn created_by(client: &Client, stack: &str) -> Result<Vec<VolumeSummary>, Failure> {
-    let mut volumes = list(client)?;
-    volumes.retain(|volume| volume.stack == stack);
-    Ok(volumes)
+    let (own, _) = split_by_owner(list(client)?, stack);
+    Ok(own)
+}
+
+/// Returns the volumes of a stack, and all others. A stack continues with the volumes of a project
+/// of its name. Each node may have had such a project, so one counts only if its name is unique.
+fn split_by_owner(
+    volumes: Vec<VolumeSummary>,
+    stack: &str,
+) -> (Vec<VolumeSummary>, Vec<VolumeSummary>) {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for volume in volumes.iter().filter(|volume| volume.is_on_node) {
+        *counts.entry(volume.name.clone()).or_default() += 1;
+    }
+
+    volumes.into_iter().partition(|volume| {
+        let is_inherited = volume.stack.is_empty()
+            && volume.project == stack
+            && volume.is_on_node
+            && counts[&volume.name] == 1;
+        volume.stack == stack || is_inherited
+    })
 }
 
 fn remove_all(client: &Client, volumes: &[VolumeSummary], dry_run: bool) -> Outcome {
