@@ -49,6 +49,11 @@ pub fn is_usable(parent: &str) -> bool {
     layout.is_ok_and(|layout| layout != Layout::default())
 }
 
+/// Whether this machine has the controller that shares out processor time.
+pub fn has_cpu_controller() -> bool {
+    Layout::of_this_machine().is_ok_and(|layout| layout.version(Controller::Cpu).is_some())
+}
+
 /// Kills the processes of the cgroup at `path` and removes it, if it exists. For a container whose
 /// state was lost.
 ///

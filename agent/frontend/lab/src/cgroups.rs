@@ -38,7 +38,7 @@ struct Hierarchy {
 impl Cgroups {
     /// Finds the hierarchies of this machine.
     pub(crate) fn find() -> Result<Cgroups> {
-        let path = "../../../../../../proc/thread-self/mountinfo";
+        let path = "/proc/thread-self/mountinfo";
         let text = fs::read_to_string(path).map_err(Error::system("read", path))?;
         Ok(Cgroups::parse(&text))
     }

@@ -52,8 +52,10 @@ pub(crate) fn resources(
         &spec.device_cgroup_rules,
     )?));
     result.set_memory(memory(requested));
-    // Without root, the controller may not be delegated.
-    let is_held_back = spec.build_step && !crate::rootless::is_rootless();
+    // Nobody has asked for this limit, so its absence must not fail a build. Without root, the
+    // controller may not be delegated.
+    let is_held_back =
+        spec.build_step && !crate::rootless::is_rootless() && runtime::cgroup::has_cpu_controller();
     let default_shares = is_held_back.then_some(BUILD_CPU_SHARES);
     result.set_cpu(cpu(requested, cpus, default_shares)?);
     result.set_pids(requested.pids_limit.map(|limit| {
