@@ -55,7 +55,7 @@ fn why_and_doctor_explain_what_is_wrong() {
     says("doctor", 1, &findings);
     host.sh("echo 0 >/proc/sys/net/ipv4/ip_forward").ok();
     says("why good", 0, &[]);
-    host.sh("grep 1 /proc/sys/net/ipv4/ip_forward").ok();
+    host.sh("grep -v 0 /proc/sys/net/ipv4/ip_forward").ok();
     host.minictl("rm -f good shop-web-1 shop-db-1 sick greedy typo")
         .ok();
     host.sh("nft delete table ip other").ok();

@@ -229,7 +229,7 @@ pub use record::lifecycle::UNKNOWN_EXIT_CODE;
 pub use record::request::{
     DockerOptions, ExecSpec, HttpSite, LogOptions, Release, Retirement, RunSpec, Stdio,
 };
-pub use record::sockets::OpenPorts;
+pub use record::sockets::{OpenPorts, SocketReader};
 pub use record::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
 };
@@ -241,7 +241,7 @@ pub use state::private::private_directory;
 pub use volume::changes::{TreeChanges, changed_since};
 pub use volume::draft::VolumeDraft;
 pub use volume::folder::Folder;
-pub use volume::operations::{disk_fault, named_volumes, needed_volumes};
+pub use volume::operations::{disk_fault, named_volumes, needed_volumes, volume_cache};
 pub use volume::writers::ActiveWriter;
 pub use volume::{Volume, Volumes, size as size_of_tree};
 pub use workspace::{BuildWorkspace, user_in};
@@ -263,9 +263,7 @@ pub const DEPENDENCIES_LABEL: &str = "mini.service.dependencies";
 pub const RESTART_LABEL: &str = "mini.task.restart";
 /// The label of the objects that `minictl adopt` has created.
 pub const ADOPTED_LABEL: &str = "mini.adopted";
-/// The label with which Docker Compose and `minictl up` name the project of a container, a network
-/// or a volume.
-pub const COMPOSE_PROJECT_LABEL: &str = "com.docker.compose.project";
+pub use spec::COMPOSE_PROJECT_LABEL;
 
 /// The label with the name of an object's stack.
 const STACK_LABEL: &str = "com.docker.stack.namespace";

@@ -267,7 +267,8 @@ impl Networks {
         match network.driver {
             Driver::Overlay => {
                 sysctl::routed(name)?;
-                overlay::set_addresses(route, network, &[], &link)?;
+                let found = route.addresses()?;
+                overlay::set_addresses(route, network, &[], &link, &found)?;
                 overlay::allow_ipv6(network, &link)?;
                 let alias = format!("{alias} of the cluster");
                 route.set_up_as(name, &owner::alias(&alias, &self.state))?;

@@ -6,6 +6,7 @@
 //! and the bridge and the rules of its network stay until the lock is free, or until the address is
 //! needed.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::net::IpAddr;
 use std::os::fd::AsFd;
@@ -230,7 +231,12 @@ impl Networks {
     pub(crate) fn occupied(&self) -> Result<(Vec<Network>, Vec<Endpoint>)> {
         let mut endpoints = self.state.endpoints()?;
         let mut networks = self.list()?;
-        networks.retain(|network| endpoints.iter().any(|e| e.network_id == network.id));
+        let used: BTreeSet<&String> = endpoints
+            .iter()
+            .map(|endpoint| &endpoint.network_id)
+            .collect();
+        networks.retain(|network| used.contains(&network.id));
+
         for lingering in self.state.lingering()? {
             if !networks
                 .iter()

@@ -1,6 +1,7 @@
 //! [`Networks`]: lists and removes networks, which are made in `create`. Endpoints are added in
 //! `connect` and removed in `release`.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -237,8 +238,7 @@ impl Networks {
     /// The IPv4 ranges that this host uses for something other than the cluster's networks, in
     /// order; none is within another.
     pub fn ranges_of_host(&self) -> Result<Vec<Ipv4Net>> {
-        let mut local = self.state.networks()?;
-        local.retain(|network| network.driver != Driver::Overlay);
+        let local = self.state.own_networks()?;
         let local = local.iter().flat_map(Network::ranges).map(|range| range.0);
         let mut ranges: Vec<Ipv4Net> = local.chain([self.default_network()?.subnet]).collect();
         let used = used_by_host(&mut Route::open()?, &Transport::ALL.map(Transport::link))?;
@@ -273,8 +273,7 @@ impl Networks {
 
     /// The networks that are this host's alone.
     fn local(&self, route: &mut Route) -> Result<Vec<Network>> {
-        let mut local = self.state.networks()?;
-        local.retain(|network| network.driver != Driver::Overlay);
+        let mut local = self.state.own_networks()?;
         // The predefined network can move to another subnet while it has no endpoints.
         local.extend(self.state.default_network()?.filter(|_| {
             let link = route.link(names::DEFAULT_BRIDGE);
@@ -325,7 +324,8 @@ fn used_by_host(route: &mut Route, besides: &[&str]) -> Result<Vec<(IpNet, Strin
     let addresses = route.addresses()?;
     let mut links = route.links()?;
     links.retain(|link| !besides.contains(&link.name.as_str()) && !names::is_our_bridge(link));
-    let other_link = |index: u32| links.iter().find(|link| link.index == index);
+    let links: BTreeMap<u32, Link> = links.into_iter().map(|link| (link.index, link)).collect();
+    let other_link = |index: u32| links.get(&index);
     let mut used: Vec<(IpNet, String)> = Vec::new();
     for entry in routes {
         if ipam::is_catch_all(&entry.destination) {

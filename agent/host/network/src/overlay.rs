@@ -89,7 +89,8 @@ impl Networks {
         // Addresses first: what is leased from a new slice is routed from its first packet on.
         let mut route = Route::open()?;
         if let Some(bridge) = route.link(&network.bridge)? {
-            set_addresses(&mut route, network, &endpoints, &bridge)?;
+            let found = route.addresses()?;
+            set_addresses(&mut route, network, &endpoints, &bridge, &found)?;
             set_ipv6(&mut route, network, &bridge)?;
         }
         self.state.define_overlay(network)?;
@@ -155,13 +156,18 @@ impl Networks {
     /// them. Returns what went wrong with single networks.
     pub fn restore_overlays(&self, route: &mut Route) -> Result<Vec<Problem>> {
         let _lock = self.state.lock()?;
-        let all = self.state.endpoints()?;
+        let mut endpoints = BTreeMap::<String, Vec<Endpoint>>::new();
+        for endpoint in self.state.endpoints()? {
+            let of_network = endpoints.entry(endpoint.network_id.clone()).or_default();
+            of_network.push(endpoint);
+        }
+
+        // Listing takes as long as there are links, so it is done once for all networks.
+        let mut found = Interfaces::read(route)?;
         let mut problems = Vec::new();
         for network in self.state.overlays()? {
-            let of = |endpoint: &&Endpoint| endpoint.network_id == network.id;
-            let endpoints: Vec<Endpoint> = all.iter().filter(of).cloned().collect();
-            if !endpoints.is_empty() {
-                let restored = self.restore_overlay(route, &network, &endpoints);
+            if let Some(endpoints) = endpoints.get(&network.id) {
+                let restored = self.restore_overlay(route, &network, endpoints, &mut found);
                 problems.extend(restored.err().map(|error| problem(&network, &error)));
             }
         }
@@ -173,23 +179,27 @@ impl Networks {
         route: &mut Route,
         network: &Network,
         endpoints: &[Endpoint],
+        found: &mut Interfaces,
     ) -> Result<()> {
         let bridge = self.ensure_bridge(network, route)?;
-        set_addresses(route, network, endpoints, &bridge)?;
+        if found.links.get(&bridge.name) != Some(&bridge) {
+            // It has just been created or brought up.
+            *found = Interfaces::read(route)?;
+        }
+        set_addresses(route, network, endpoints, &bridge, &found.addresses)?;
         set_ipv6(route, network, &bridge)?;
         sysctl::routed(&network.bridge)?;
-        let links = route.links()?;
-        let stray = links.iter().filter(|link| {
-            link.master != Some(bridge.index)
-                && endpoints.iter().any(|e| e.host_ifname == link.name)
-        });
-        for link in stray {
-            route.set_master(&link.name, &bridge)?;
-            route.notice_carrier(&link.name)?;
-            route.notice_carrier(&bridge.name)?;
-        }
-        for endpoint in endpoints.iter().filter(|_| network.settings.isolated) {
-            if let Some(port) = links.iter().find(|link| link.name == endpoint.host_ifname) {
+
+        for endpoint in endpoints {
+            let Some(port) = found.links.get(&endpoint.host_ifname) else {
+                continue;
+            };
+            if port.master != Some(bridge.index) {
+                route.set_master(&port.name, &bridge)?;
+                route.notice_carrier(&port.name)?;
+                route.notice_carrier(&bridge.name)?;
+            }
+            if network.settings.isolated {
                 // Its container may end at any moment, and the next check tries again.
                 let _ = crate::isolation::pin_on_host(route, &bridge, port, endpoint);
             }
@@ -197,13 +207,20 @@ impl Networks {
         Ok(())
     }
 
-    /// Whether the network of the cluster with this bridge has endpoints on this host.
-    pub fn has_endpoints_on(&self, bridge: &str) -> Result<bool> {
-        let overlays = self.state.overlays()?;
-        match overlays.iter().find(|network| network.bridge == bridge) {
-            Some(network) => Ok(!self.endpoints_of_network(&network.id)?.is_empty()),
-            None => Ok(false),
+    /// Returns whether a network of the cluster with one of these bridges has endpoints on this
+    /// host.
+    pub fn has_endpoints_on(&self, bridges: &BTreeSet<&str>) -> Result<bool> {
+        let mut overlays = self.state.overlays()?;
+        overlays.retain(|network| bridges.contains(network.bridge.as_str()));
+        if overlays.is_empty() {
+            return Ok(false);
         }
+
+        let ids: BTreeSet<&String> = overlays.iter().map(|network| &network.id).collect();
+        let endpoints = self.state.endpoints()?;
+        Ok(endpoints
+            .iter()
+            .any(|endpoint| ids.contains(&endpoint.network_id)))
     }
 
     /// Lets this host forward packets between its links. [`sweep`](Self::sweep) restores what was
@@ -221,6 +238,22 @@ impl Networks {
         let mut endpoints = self.state.endpoints()?;
         endpoints.retain(|endpoint| endpoint.network_id == id);
         Ok(endpoints)
+    }
+}
+
+/// The links of this host by their names, and their IPv4 addresses.
+struct Interfaces {
+    links: BTreeMap<String, Link>,
+    addresses: Vec<(u32, Ipv4Addr, u8)>,
+}
+
+impl Interfaces {
+    fn read(route: &mut Route) -> Result<Interfaces> {
+        let links = route.links()?.into_iter();
+        Ok(Interfaces {
+            links: links.map(|link| (link.name.clone(), link)).collect(),
+            addresses: route.addresses()?,
+        })
     }
 }
 
@@ -260,23 +293,23 @@ pub(crate) fn mtu(network: &Network, route: &mut Route) -> Result<u32> {
 }
 
 /// Gives a bridge the gateway of each slice, and of each endpoint that has another; takes others
-/// off it.
+/// off it. `of_host` has the addresses that all links have now.
 pub(crate) fn set_addresses(
     route: &mut Route,
     network: &Network,
     endpoints: &[Endpoint],
     bridge: &Link,
+    of_host: &[(u32, Ipv4Addr, u8)],
 ) -> Result<()> {
     let slices = network.ranges();
     let mut wanted: BTreeSet<(Ipv4Addr, u8)> = slices
         .iter()
         .map(|(slice, gateway)| (*gateway, slice.prefix_len()))
         .collect();
-    let found: Vec<(Ipv4Addr, u8)> = route
-        .addresses()?
-        .into_iter()
+    let found: Vec<(Ipv4Addr, u8)> = of_host
+        .iter()
         .filter(|(link, ..)| *link == bridge.index)
-        .map(|(_, address, prefix_len)| (address, prefix_len))
+        .map(|(_, address, prefix_len)| (*address, *prefix_len))
         .collect();
     for endpoint in endpoints {
         let of = |(gateway, _): &&(Ipv4Addr, u8)| *gateway == endpoint.gateway;

@@ -1,5 +1,6 @@
 //! Repairs what network managers and `sysctl --system` do to the networks of this host.
 
+use std::collections::BTreeMap;
 use std::os::fd::AsFd;
 use std::time::Duration;
 
@@ -99,26 +100,23 @@ impl Networks {
         let (networks, endpoints) = self.occupied()?;
         let mut route = Route::open()?;
         let links = route.links()?;
+        let links: BTreeMap<&String, &Link> = links.iter().map(|link| (&link.name, link)).collect();
+
+        let mut ports = BTreeMap::<&String, Vec<(&Link, &Endpoint)>>::new();
+        for endpoint in &endpoints {
+            if let Some(link) = links.get(&endpoint.host_ifname) {
+                let of_network = ports.entry(&endpoint.network_id).or_default();
+                of_network.push((link, endpoint));
+            }
+        }
 
         let mut outcome = Ok(());
         for network in networks
             .iter()
             .filter(|network| !network.driver.is_direct())
         {
-            let ports: Vec<(&Link, &Endpoint)> = endpoints
-                .iter()
-                .filter(|endpoint| endpoint.network_id == network.id)
-                .filter_map(|endpoint| {
-                    Some((
-                        links
-                            .iter()
-                            .find(|link| link.name == endpoint.host_ifname)?,
-                        endpoint,
-                    ))
-                })
-                .collect();
-            if !ports.is_empty() {
-                outcome = outcome.and(self.mend_network(network, &ports, &mut route));
+            if let Some(ports) = ports.get(&network.id) {
+                outcome = outcome.and(self.mend_network(network, ports, &mut route));
             }
         }
         outcome

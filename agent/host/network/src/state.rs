@@ -153,9 +153,17 @@ impl State {
     /// Lists all networks except the predefined one, sorted by name. One with a damaged definition
     /// is included while it has endpoints, so that they stay connected.
     pub(crate) fn networks(&self) -> Result<Vec<Network>> {
+        let mut all = self.own_networks()?;
+        all.extend(self.overlays()?);
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(all)
+    }
+
+    /// Lists those of the [networks](Self::networks) that were created on this host.
+    pub(crate) fn own_networks(&self) -> Result<Vec<Network>> {
         let (mut all, damaged) = self.defined()?;
-        let overlays = self.overlays()?;
         if !damaged.is_empty() {
+            let overlays = self.overlays()?;
             let mut endpoints = self.endpoints()?;
             endpoints.retain(|one| !overlays.iter().any(|other| other.id == one.network_id));
             all.extend(damaged.iter().filter_map(|error| match error {
@@ -166,7 +174,6 @@ impl State {
                 _ => None,
             }));
         }
-        all.extend(overlays);
         all.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(all)
     }

@@ -91,13 +91,17 @@ fn answer(
     let mut is_answered = false;
     // Finding them takes reading all containers, and they only matter for a new deployment.
     let mut projects = find_projects(config);
+    let mut volumes = engine::volume_cache(&config.data_root);
     loop {
         let reserve = if *is_alone.borrow() {
             spec::disk::LAST_RESERVE
         } else {
             spec::disk::RESERVE
         };
-        let storage = match scan(&config.data_root, &query.paths, reserve) {
+        let scanned = volumes
+            .get_or_read(|| engine::named_volumes(&config.data_root))
+            .and_then(|volumes| scan(&config.data_root, volumes, &query.paths, reserve));
+        let storage = match scanned {
             Ok(storage) => Some(NodeStorage {
                 project_writers: projects.writers.clone(),
                 projects: projects.names.iter().cloned().collect(),
@@ -188,9 +192,15 @@ fn find_projects(config: &Config) -> Projects {
     })
 }
 
-fn scan(data_root: &Path, paths: &[String], reserve: u64) -> engine::Result<NodeStorage> {
+/// `volumes` has the name of each volume, and whether its files are on this host.
+fn scan(
+    data_root: &Path,
+    volumes: Vec<(String, bool)>,
+    paths: &[String],
+    reserve: u64,
+) -> engine::Result<NodeStorage> {
     let mut storage = NodeStorage::default();
-    for (name, is_local) in engine::named_volumes(data_root)? {
+    for (name, is_local) in volumes {
         let list = if is_local {
             &mut storage.local
         } else {
@@ -245,7 +255,7 @@ mod tests {
             "new-disk",
             "empty",
         ];
-        let storage = scan(root.path(), &asked.map(path), 0).unwrap();
+        let storage = scan(root.path(), Vec::new(), &asked.map(path), 0).unwrap();
         assert_eq!(storage.local, ["used", "used/file"].map(path));
         assert_eq!(storage.empty, ["empty", "new-disk"].map(path));
     }

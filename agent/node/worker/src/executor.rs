@@ -280,16 +280,6 @@ pub struct Reading {
     pub memory_bytes: u64,
 }
 
-impl From<&engine::Stats> for Reading {
-    fn from(stats: &engine::Stats) -> Self {
-        Reading {
-            cpu_nanoseconds: stats.cpu_nanoseconds,
-            at_nanoseconds: stats.taken_at_nanoseconds,
-            memory_bytes: stats.memory,
-        }
-    }
-}
-
 /// Options for reading a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogOptions {

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use api::v1::{Socket, TaskSockets};
-use engine::Engine;
+use api::v1::TaskSockets;
 
 /// The maximum number of tasks that are read for one heartbeat.
 const MAX_READS: usize = 8;
@@ -17,8 +16,6 @@ const YOUNG_MS: u64 = 70_000;
 const YOUNG_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause between two readings of an older task.
 const INTERVAL: Duration = Duration::from_secs(20);
-/// The maximum number of sockets that are reported for a task.
-const MAX_SOCKETS: usize = 64;
 
 /// The last reading of each task, and when it was made.
 #[derive(Debug, Default)]
@@ -48,17 +45,6 @@ impl SocketReadings {
     pub(crate) fn of(&self, task: &str) -> Option<TaskSockets> {
         self.0.get(task)?.0.clone()
     }
-}
-
-/// Reads the sockets of a container. Returns `None` if it has ended, or has too many to report.
-pub(crate) fn read(engine: &Engine, container: &str) -> Option<TaskSockets> {
-    let container = engine.containers().get(container).ok()?;
-    let age = jiff::Timestamp::now().duration_since(container.state.started_at?);
-    let listeners = container.sockets().filter(|all| all.len() <= MAX_SOCKETS)?;
-    Some(TaskSockets {
-        age_ms: age.as_millis().try_into().ok()?,
-        listening: listeners.into_iter().map(Socket::from).collect(),
-    })
 }
 
 #[cfg(test)]

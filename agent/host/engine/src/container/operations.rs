@@ -35,11 +35,14 @@ impl Containers<'_> {
     /// that are incomplete or damaged, and those of builds.
     pub fn change_times(&self) -> Result<Vec<(String, SystemTime)>> {
         let ids = records::ids(&self.base.layout)?.into_iter();
-        let with_time = |id: String| {
-            let directory = self.base.layout.container(&id).metadata().ok()?;
-            Some((id, directory.modified().ok()?))
-        };
+        let with_time = |id: String| self.change_time(&id).map(|time| (id, time));
         Ok(ids.filter_map(with_time).collect())
+    }
+
+    /// Returns the [change time](Self::change_times) of the container with this ID, if it exists.
+    pub fn change_time(&self, id: &str) -> Option<SystemTime> {
+        let directory = self.base.layout.container(id).metadata().ok()?;
+        directory.modified().ok()
     }
 
     /// Returns one error for each container that [`list`](Self::list) leaves out

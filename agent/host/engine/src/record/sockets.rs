@@ -16,12 +16,21 @@ pub struct OpenPorts {
     pub udp: Vec<u16>,
 }
 
-impl Container {
-    /// Reads its open ports. It has none without a network of its own. Returns `None` if its
-    /// sockets can't be read because it doesn't run.
+/// Reads the sockets of one run of a container again and again.
+#[derive(Clone, Copy, Debug)]
+pub struct SocketReader {
+    /// Its first process, while it runs.
+    pid: Option<i32>,
+    /// Whether it runs without a network of its own.
+    is_unconnected: bool,
+}
+
+impl SocketReader {
+    /// Reads the open ports. There are none without a network of its own. Returns `None` if the
+    /// sockets can't be read because the container doesn't run.
     pub fn open_ports(&self) -> Option<OpenPorts> {
         let mut open = OpenPorts::default();
-        if self.is_alive() && self.endpoints.is_empty() {
+        if self.is_unconnected {
             return Some(open);
         }
         for port in diagnosis::ports::reachable(&self.sockets()?) {
@@ -35,7 +44,7 @@ impl Container {
 
     /// Reads the sockets of its network namespace. Returns `None` if it doesn't run.
     pub fn sockets(&self) -> Option<Vec<Listener>> {
-        let pid = self.state.pid?;
+        let pid = self.pid?;
         let tcp = network::listeners(pid, Protocol::Tcp)?;
         let udp = network::listeners(pid, Protocol::Udp)?;
 
@@ -55,6 +64,26 @@ impl Container {
         found.sort();
         found.dedup();
         Some(found)
+    }
+}
+
+impl Container {
+    /// Returns the reader for the sockets of its current run.
+    pub fn socket_reader(&self) -> SocketReader {
+        SocketReader {
+            pid: self.state.pid,
+            is_unconnected: self.is_alive() && self.endpoints.is_empty(),
+        }
+    }
+
+    /// Reads its [open ports](SocketReader::open_ports).
+    pub fn open_ports(&self) -> Option<OpenPorts> {
+        self.socket_reader().open_ports()
+    }
+
+    /// Reads its [sockets](SocketReader::sockets).
+    pub fn sockets(&self) -> Option<Vec<Listener>> {
+        self.socket_reader().sockets()
     }
 
     /// Reads the TCP ports that can be reached from outside it. It has none unless it runs with a

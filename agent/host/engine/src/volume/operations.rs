@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use nix::fcntl::OFlag;
 use spec::volume::VolumeSpec;
 use sys::files::{Durable, if_there};
+use sys::watch::DirectoryCache;
 
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
@@ -36,6 +37,11 @@ pub fn named_volumes(data_root: &Path) -> Result<Vec<(String, bool)>> {
     });
     let named = named.map(|volume| (volume.name, volume.options.is_local()));
     Ok(named.chain(damaged).collect())
+}
+
+/// Returns a cache for anything that is read from the records of the volumes below a data root.
+pub fn volume_cache<T: Clone>(data_root: &Path) -> DirectoryCache<T> {
+    DirectoryCache::new(layout::volumes(data_root))
 }
 
 /// The names of the volumes below a data root that services of a cluster need.

@@ -4,12 +4,15 @@ use std::fmt;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 
-use netlink_packet_core::{NLM_F_CREATE, NLM_F_EXCL};
+use netlink_packet_core::{
+    DecodeError, Emitable, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REQUEST,
+    NetlinkDeserializable, NetlinkHeader, NlasIterator, parse_u32,
+};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::{
     BridgeStpState, InfoBridge, InfoBridgePort, InfoData, InfoIpVlan, InfoKind, InfoMacVlan,
     InfoPortData, InfoPortKind, InfoVeth, IpVlanFlags, IpVlanMode, LinkAttribute, LinkFlags,
-    LinkInfo, LinkMessage, MacVlanMode,
+    LinkHeader, LinkInfo, LinkMessage, MacVlanMode,
 };
 use spec::network_driver::{Driver, Switching};
 
@@ -75,8 +78,8 @@ pub(crate) struct Veth<'a> {
 impl Route {
     /// The link of this name, if there is one.
     pub fn link(&mut self, name: &str) -> Result<Option<Link>> {
-        match self.get(RouteNetlinkMessage::GetLink(by_name(name))) {
-            Ok(answer) => Ok(answer.and_then(read_link)),
+        match self.ask_for_links(by_name(name), NLM_F_ACK) {
+            Ok(mut links) => Ok(links.pop()),
             Err(error) if is_gone(&error) => Ok(None),
             Err(error) => Err(Error::system("look up link", name)(error)),
         }
@@ -92,8 +95,8 @@ impl Route {
     pub fn link_at(&mut self, index: u32) -> Result<Option<Link>> {
         let mut message = LinkMessage::default();
         message.header.index = index;
-        match self.get(RouteNetlinkMessage::GetLink(message)) {
-            Ok(answer) => Ok(answer.and_then(read_link)),
+        match self.ask_for_links(message, NLM_F_ACK) {
+            Ok(mut links) => Ok(links.pop()),
             Err(error) if is_gone(&error) => Ok(None),
             Err(error) => Err(Error::system("look up link", index)(error)),
         }
@@ -108,10 +111,12 @@ impl Route {
 
     /// Every link of the namespace.
     pub fn links(&mut self) -> Result<Vec<Link>> {
-        let answers = self
-            .dump(RouteNetlinkMessage::GetLink(LinkMessage::default()))
-            .map_err(Error::system("list", "links"))?;
-        Ok(answers.into_iter().filter_map(read_link).collect())
+        self.ask_for_links(LinkMessage::default(), NLM_F_DUMP)
+            .map_err(Error::system("list", "links"))
+    }
+
+    fn ask_for_links(&mut self, message: LinkMessage, flags: u16) -> io::Result<Vec<Link>> {
+        self.talk(RouteNetlinkMessage::GetLink(message), NLM_F_REQUEST | flags)
     }
 
     /// Makes a bridge, which is not up yet. It forwards from the first frame (no spanning tree, no
@@ -324,36 +329,53 @@ pub(super) fn is_gone(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::ENODEV)
 }
 
-fn read_link(message: RouteNetlinkMessage) -> Option<Link> {
-    let RouteNetlinkMessage::NewLink(message) = message else {
-        return None;
-    };
-    let mut link = Link {
-        index: message.header.index,
-        name: String::new(),
-        kind: String::new(),
-        mtu: 0,
-        up: message.header.flags.contains(LinkFlags::Up),
-        master: None,
-        alias: None,
-        mac: None,
-    };
-    for attribute in message.attributes {
-        match attribute {
-            LinkAttribute::IfName(name) => link.name = name,
-            LinkAttribute::Mtu(mtu) => link.mtu = mtu,
-            LinkAttribute::Controller(index) => link.master = Some(index),
-            LinkAttribute::IfAlias(alias) => link.alias = Some(alias),
-            LinkAttribute::Address(bytes) => link.mac = bytes.try_into().ok().map(MacAddr),
-            LinkAttribute::LinkInfo(infos) => {
-                for info in infos {
-                    if let LinkInfo::Kind(kind) = info {
-                        link.kind = kind.to_string();
-                    }
-                }
+/// Reads a message of the type `RTM_NEWLINK` (rtnetlink(7)). The library would parse all of its
+/// hundreds of settings and counters, which takes longer than all else that an idle node does.
+impl NetlinkDeserializable for Link {
+    type Error = DecodeError;
+
+    fn deserialize(_: &NetlinkHeader, payload: &[u8]) -> Result<Link, DecodeError> {
+        let header = LinkHeader::parse(payload)?;
+        let mut link = Link {
+            index: header.index,
+            name: String::new(),
+            kind: String::new(),
+            mtu: 0,
+            up: header.flags.contains(LinkFlags::Up),
+            master: None,
+            alias: None,
+            mac: None,
+        };
+
+        for attribute in NlasIterator::new(&payload[header.buffer_len()..]) {
+            let attribute = attribute?;
+            let value = attribute.value();
+            match attribute.kind() {
+                libc::IFLA_IFNAME => link.name = text(value),
+                libc::IFLA_MTU => link.mtu = parse_u32(value)?,
+                libc::IFLA_MASTER => link.master = Some(parse_u32(value)?),
+                libc::IFLA_IFALIAS => link.alias = Some(text(value)),
+                libc::IFLA_ADDRESS => link.mac = value.try_into().ok().map(MacAddr),
+                libc::IFLA_LINKINFO => link.kind = kind_in(value)?,
+                _ => {}
             }
-            _ => {}
+        }
+        Ok(link)
+    }
+}
+
+/// Returns the kind in the attributes of `IFLA_LINKINFO`. A physical link has none.
+fn kind_in(info: &[u8]) -> Result<String, DecodeError> {
+    for attribute in NlasIterator::new(info) {
+        let attribute = attribute?;
+        if attribute.kind() == libc::IFLA_INFO_KIND {
+            return Ok(text(attribute.value()));
         }
     }
-    Some(link)
+    Ok(String::new())
+}
+
+/// Reads a string that ends with a null byte.
+fn text(value: &[u8]) -> String {
+    String::from_utf8_lossy(value.strip_suffix(&[0]).unwrap_or(value)).into_owned()
 }

@@ -13,7 +13,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload,
+    NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage,
+    NetlinkPayload,
 };
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_sys::Socket;
@@ -85,7 +86,7 @@ impl Route {
 
     /// Sends a request that is only acknowledged.
     fn apply(&mut self, message: RouteNetlinkMessage, flags: u16) -> io::Result<()> {
-        self.talk(message, NLM_F_REQUEST | NLM_F_ACK | flags)
+        self.talk::<RouteNetlinkMessage>(message, NLM_F_REQUEST | NLM_F_ACK | flags)
             .map(drop)
     }
 
@@ -171,11 +172,12 @@ impl Route {
         request.serialize(&mut bytes[start..]);
     }
 
-    fn talk(
+    /// Sends a request, and reads each of its answers as a `T`.
+    fn talk<T: NetlinkDeserializable>(
         &mut self,
         message: RouteNetlinkMessage,
         flags: u16,
-    ) -> io::Result<Vec<RouteNetlinkMessage>> {
+    ) -> io::Result<Vec<T>> {
         let mut bytes = Vec::new();
         self.pack(message, flags, &mut bytes);
         self.socket.send(&bytes, 0)?;
@@ -189,7 +191,7 @@ impl Route {
                 rest = next;
                 // A message that the library can't parse is about a kind of link or route that we
                 // don't use.
-                let Ok(message) = NetlinkMessage::<RouteNetlinkMessage>::deserialize(one) else {
+                let Ok(message) = NetlinkMessage::<T>::deserialize(one) else {
                     continue;
                 };
                 if message.header.sequence_number != self.sequence {

@@ -263,12 +263,17 @@ impl Links {
             return Ok(false);
         }
 
-        for bridge in fabric.networks.values().filter_map(|n| n.bridge.as_ref()) {
-            if self.route.link(bridge)?.is_none() && self.networks.has_endpoints_on(bridge)? {
-                return Ok(false);
+        let mut missing = BTreeSet::new();
+        for bridge in fabric
+            .networks
+            .values()
+            .filter_map(|network| network.bridge.as_deref())
+        {
+            if self.route.link(bridge)?.is_none() {
+                missing.insert(bridge);
             }
         }
-        Ok(true)
+        Ok(missing.is_empty() || !self.networks.has_endpoints_on(&missing)?)
     }
 
     fn are_transports_current(

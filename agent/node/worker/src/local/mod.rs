@@ -27,6 +27,7 @@ mod reservations;
 mod run_spec;
 #[cfg(test)]
 mod run_spec_tests;
+mod runs;
 mod stop;
 mod streams;
 mod threads;
@@ -70,6 +71,7 @@ use programmer::NetworkProgrammer;
 use project_files::FileCopies;
 use proxy::Proxy;
 use pull::Pulls;
+use runs::Runs;
 use streams::{Streams, WaitingStreams};
 use watch::Process;
 use writable_files::WritableFiles;
@@ -98,6 +100,7 @@ struct Inner {
     names: Names,
     networks: Networks,
     pulls: Arc<Pulls>,
+    runs: Runs,
     volumes: Arc<Volumes>,
     health_files: SharedWatcher,
     turns: Turns,
@@ -160,6 +163,7 @@ impl EngineExecutor {
             stopping: Mutex::default(),
             volumes: Arc::new(Volumes::new(engine.clone(), pulls.clone())),
             pulls,
+            runs: Runs::new(engine.clone()),
             engine,
             node: NodeInfoSource(Box::new(node)),
             files: MemoryFiles::at(secrets),
@@ -408,20 +412,13 @@ impl Executor for EngineExecutor {
     }
 
     async fn usage(&self, containers: Vec<String>) -> BTreeMap<String, Reading> {
-        let measure = move |inner: &Inner| {
-            // One that has ended meanwhile is left out.
-            let measured = containers.into_iter().filter_map(|container| {
-                let stats = inner.engine.containers().stats(&container).ok()?;
-                Some((container, Reading::from(&stats)))
-            });
-            Ok(measured.collect())
-        };
+        let measure = move |inner: &Inner| Ok(inner.runs.usage(containers));
         let measured = self.blocking(Party::Node, "measuring containers", measure);
         measured.await.unwrap_or_default()
     }
 
     async fn sockets(&self, container: String) -> Option<api::v1::TaskSockets> {
-        let read = move |inner: &Inner| Ok(crate::sockets::read(&inner.engine, &container));
+        let read = move |inner: &Inner| Ok(inner.runs.sockets(&container));
         // The measurements of all tasks wait for it, so it must not wait for the task's stack.
         let sockets = self.blocking(Party::Node, "reading sockets", read);
         sockets.await.ok()?
@@ -429,10 +426,9 @@ impl Executor for EngineExecutor {
 
     async fn listening(&self, container: String) -> Option<model::Listening> {
         let id = container.clone();
-        let read = move |inner: &Inner| Ok(inner.engine.containers().get(&id)?.open_ports());
+        let read = move |inner: &Inner| Ok(inner.runs.listening(&id));
         let ports = self.for_container(&container, "reading sockets", read);
-        let ports = ports.await.ok()??;
-        Some(model::Listening::new(&ports.tcp, &ports.udp))
+        ports.await.ok()?
     }
 
     async fn activity(&self, container: String) -> Option<engine::Activity> {

@@ -11,7 +11,7 @@ use model::volume::{LocalCopies, Replica, VolumeSnapshot};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
-use super::state::{VolumeActivity, VolumeSize, Volumes};
+use super::state::{StoredCopies, VolumeActivity, VolumeSize, Volumes};
 use crate::distribution::lock;
 
 /// How often the disk is looked at, for what people have done on this host.
@@ -52,8 +52,9 @@ impl Volumes {
         };
         let news = lock(&self.news).clone();
         let sizes = news.sizes.clone();
+        let stored = self.stored_copies.clone();
         let seen = self
-            .blocking(|engine| LocalVolumes::on(engine, sizes))
+            .blocking(move |engine| LocalVolumes::on(engine, &stored, sizes))
             .await;
         let seen = seen.map_err(|failure| Status::internal(failure.to_string()))?;
         let report = describe(seen, news, &orders);
@@ -68,7 +69,8 @@ impl Volumes {
     pub(super) async fn keep_measuring(&self) {
         loop {
             let began = Instant::now();
-            if let Ok(sizes) = self.blocking(measure).await {
+            let stored = self.stored_copies.clone();
+            if let Ok(sizes) = self.blocking(move |engine| measure(engine, &stored)).await {
                 lock(&self.news).sizes = sizes;
             }
             sleep(MEASURE_INTERVAL.max(began.elapsed() * 100)).await;
@@ -77,10 +79,10 @@ impl Volumes {
 }
 
 /// Returns the sizes of the named volumes, by their IDs.
-fn measure(engine: &Engine) -> engine::Result<BTreeMap<String, VolumeSize>> {
+fn measure(engine: &Engine, stored: &StoredCopies) -> engine::Result<BTreeMap<String, VolumeSize>> {
     let copies = engine.copies();
     let mut sizes = BTreeMap::new();
-    for copy in copies.list()? {
+    for copy in stored.list(engine)? {
         if copy.place != Place::Live || !is_named(&copy) {
             continue;
         }
@@ -119,6 +121,7 @@ struct LocalVolumes {
 impl LocalVolumes {
     fn on(
         engine: &Engine,
+        stored: &StoredCopies,
         mut sizes: BTreeMap<String, VolumeSize>,
     ) -> engine::Result<LocalVolumes> {
         if !sizes.is_empty() {
@@ -128,7 +131,7 @@ impl LocalVolumes {
 
         Ok(LocalVolumes {
             too_large: sizes.into_keys().collect(),
-            copies: engine.copies().list()?,
+            copies: stored.list(engine)?,
             fenced: engine.volumes().fenced()?,
             unleased: engine.volumes().unleased_writers()?,
         })

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, Weak};
 
 use api::v1::volumes_client::VolumesClient;
 use engine::Engine;
-use engine::copies::{Capture, Sender};
+use engine::copies::{Capture, Sender, StoredCopy};
 use model::{StepReport, VolumeOrders};
 use spec::volume::VolumeSpec;
+use sys::watch::DirectoryCache;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tonic::Status;
@@ -27,6 +28,8 @@ pub struct Volumes {
     /// `None` until the first ones have arrived.
     pub(super) orders: watch::Sender<Option<Arc<VolumeOrders>>>,
     pub(super) news: Mutex<VolumeActivity>,
+    /// The volumes and copies of this host, as they were last read.
+    pub(super) stored_copies: Arc<StoredCopies>,
     /// Notified when there is something to report at once.
     pub(super) changed: Notify,
     /// The senders, which know what the target of a move has, by the ID of the move.
@@ -39,6 +42,15 @@ pub struct Volumes {
     pub(super) flush_requested_at: watch::Sender<Option<Instant>>,
     /// For each replicated volume, by ID, the last such request that a round has followed.
     pub(super) flushed: watch::Sender<BTreeMap<String, Instant>>,
+}
+
+/// Lists the volumes and copies of this host, and reads their records only after a change.
+pub(super) struct StoredCopies(Mutex<DirectoryCache<Vec<StoredCopy>>>);
+
+impl StoredCopies {
+    pub(super) fn list(&self, engine: &Engine) -> engine::Result<Vec<StoredCopy>> {
+        lock(&self.0).get_or_read(|| engine.copies().list())
+    }
 }
 
 /// A capture that replication lends to backups, so that the disk needs no room for another one.
@@ -75,7 +87,9 @@ pub(super) struct VolumeSize {
 
 impl Volumes {
     pub(crate) fn new(engine: Arc<Engine>, pulls: Arc<Pulls>) -> Self {
+        let stored_copies = engine::volume_cache(&engine.config().data_root);
         Volumes {
+            stored_copies: Arc::new(StoredCopies(Mutex::new(stored_copies))),
             engine,
             pulls,
             link: watch::Sender::new(None),
