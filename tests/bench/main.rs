@@ -11,6 +11,7 @@ mod cluster;
 mod distance;
 mod host;
 mod hostile_key;
+mod idle;
 mod ingress;
 mod measure;
 mod network;
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         &distance::ROWS.map(|row| row.0),
         &applications::ROWS.map(|row| row.0),
         &recording::ROWS.map(|row| row.0),
+        &idle::ROWS.map(|row| row.0),
         &[
             "adopt",
             "hostile-key",
@@ -83,6 +85,7 @@ fn main() -> ExitCode {
         &distance::ROWS,
         &applications::ROWS,
         &recording::ROWS,
+        &idle::ROWS,
     ];
     for (name, measure) in others.concat() {
         report.add(name, || row::table(name, measure()));

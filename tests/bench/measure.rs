@@ -158,7 +158,8 @@ pub(crate) fn peak_memory(pid: i32) -> f64 {
     memory_in(&format!("/proc/{pid}/status"), "VmHWM:")
 }
 
-fn memory_in(file: &str, field: &str) -> f64 {
+/// Returns a field of a file such as `/proc/PID/status`, in MiB.
+pub(crate) fn memory_in(file: &str, field: &str) -> f64 {
     let text = std::fs::read_to_string(file).expect("the process's memory");
     let value = text.lines().find_map(|line| line.strip_prefix(field));
     let kibibytes = value.and_then(|value| value.trim_end_matches("kB").trim().parse::<f64>().ok());

@@ -11,6 +11,7 @@ mod life;
 mod mistakes;
 mod old_disks;
 mod recovery;
+mod single;
 mod witness;
 mod writes;
 

@@ -93,7 +93,6 @@ fn node_add_reports_success_only_when_the_paths_work() {
     };
     let servers = [("node1", "10.66.0.11"), ("node2", "10.66.0.12")];
     let lab = SshLab::start(&cluster, "node3", &servers);
-    cluster.on("node1", "cluster init").ok();
     drop_at(&cluster, "node2", "udp dport 4789");
     let add = "minictl node add ssh://root@node2";
     lab.laptop(add).refused(

@@ -97,7 +97,7 @@ const PRIVATE_REPOSITORY: &str = r#"
     touch README.md; push fixed; prints deployed minictl follow now shop
     minictl follow rm shop; [ -z "$(status)" ]; prints fixed page"#;
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_project_follows_a_private_repository() {
     as_project(PRIVATE_REPOSITORY);
@@ -107,6 +107,23 @@ fn a_project_follows_a_private_repository() {
 #[test]
 fn a_stack_follows_a_private_repository() {
     as_stack(PRIVATE_REPOSITORY);
+}
+
+/// The deployment of a commit has a deploy key, and reaches the manager without a port.
+#[testkit::settings(tier = release)]
+#[test]
+fn a_closed_cluster_follows_a_repository() {
+    let Some(cluster) = single_host() else {
+        return;
+    };
+    let script = r#"
+        echo value | minictl config create first -
+        create_forge; push first
+        minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
+        minictl follow now shop; prints first page; prints shop minictl stack ls
+        [ -z "$(ss -Hltn sport = :2377)" ]"#;
+    let running = start(&cluster, ALLOWANCES, script);
+    running.wait_for(wait::timeout() * 8).ok();
 }
 
 /// The repository's top has a compose file too. Each of these commits would destroy the site.
