@@ -55,13 +55,38 @@ fn rows() -> Vec<Row> {
         bar,
     };
     let mut rows = vec![
-        row("one idle application: processor".to_owned(), one.percent, "%", Bar::NONE),
-        row("one idle application: anonymous memory".to_owned(), one.anonymous, "MB", Bar::limit(Below(17.0))),
-        row(format!("{all} idle applications: processor"), many.percent, "%", Bar::limit(Below(4.3))),
-        row(format!("{all} idle applications: memory"), many.memory, "MB", Bar::limit(Below(66.0))),
+        row(
+            "one idle application: processor".to_owned(),
+            one.percent,
+            "%",
+            Bar::NONE,
+        ),
+        row(
+            "one idle application: anonymous memory".to_owned(),
+            one.anonymous,
+            "MB",
+            Bar::limit(Below(17.0)),
+        ),
+        row(
+            format!("{all} idle applications: processor"),
+            many.percent,
+            "%",
+            Bar::limit(Below(4.3)),
+        ),
+        row(
+            format!("{all} idle applications: memory"),
+            many.memory,
+            "MB",
+            Bar::limit(Below(66.0)),
+        ),
         Row {
             peer: Some(("a quarter of them", some.percent)),
-            ..row(format!("{all} idle applications: growth"), many.percent, "%", Bar::limit(AtMost(4.0)))
+            ..row(
+                format!("{all} idle applications: growth"),
+                many.percent,
+                "%",
+                Bar::limit(AtMost(4.0)),
+            )
         },
     ];
     rows.extend(commands(&cluster));

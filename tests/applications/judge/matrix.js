@@ -26,6 +26,7 @@ const ACTIONS = [
 /** Returns why a cell doesn't exist, or nothing if it does. */
 function whyAbsent({ application, kind }, { name, fault }) {
   if (kind === 'project' && ['canary', 'drain', 'move', 'autoscale'].includes(name)) return 'only in a cluster';
+  if (kind === 'server' && ['drain', 'move'].includes(name)) return 'no other node';
   if (application.hasVolume && /canary|scale/.test(name)) return 'a volume has one writer';
   if (!application.hasVolume && name === 'move') return 'no volume';
   if (application.hasJobs && fault && name !== 'crashes') return 'takes no requests';
@@ -34,7 +35,7 @@ function whyAbsent({ application, kind }, { name, fault }) {
 
 function allRows(engine) {
   const isSwarm = engine === 'swarm';
-  const kinds = isSwarm ? ['swarm'] : ['stack', 'project'];
+  const kinds = isSwarm ? ['swarm'] : ['stack', 'server', 'project'];
   const rows = [];
   for (const kind of kinds) {
     for (const application of APPLICATIONS) {

@@ -19,7 +19,8 @@ services:
     command: sh -c 'test -e /data/row || date +%N >/data/row; exec httpd -f -h /data'
     ports: [{{target: 80, published: 8080, mode: http}}]
     volumes: ['data:/data']
-volumes: {{data: }}"
+volumes: {{data: }}
+"
     );
     cluster.host().write_file("shop/compose.yaml", file);
     Some(cluster)
@@ -61,7 +62,10 @@ fn ports_are_open_only_while_another_host_needs_them() {
         return;
     };
     let deployed = in_shop(&cluster, "node1", "minictl stack up --monitor 0s").ok();
-    assert!(deployed.stderr.contains("cluster of one node"), "{deployed}");
+    assert!(
+        deployed.stderr.contains("cluster of one node"),
+        "{deployed}"
+    );
     let row = visit(&cluster, SITE);
     let container = cluster.on("node1", "ps -q").ok().text();
     assert_eq!(ports(&cluster), "tcp/8080");
@@ -99,7 +103,8 @@ fn only_a_valid_change_creates_the_cluster_and_two_at_once_share_it() {
     }
     cluster.on("node1", "info").ok().has("inactive");
 
-    let both = "echo 1 | minictl secret create one - & echo 2 | minictl secret create two -; wait $!";
+    let both =
+        "echo 1 | minictl secret create one - & echo 2 | minictl secret create two -; wait $!";
     cluster.sh("node1", both).ok();
     let secrets = cluster.on("node1", "secret ls --format {{.Name}}").ok();
     assert_eq!(secrets.lines(), ["one", "two"]);
@@ -111,11 +116,14 @@ fn a_deploy_key_opens_the_port_of_the_manager_and_no_other() {
     let Some(cluster) = hosts() else {
         return;
     };
-    let create = "key create ci --stack shop --allow port=8080/http --allow registry=127.0.0.1:5000";
+    let create = "key create ci --stack shop --allow host=* --allow port=8080/http --allow registry=127.0.0.1:5000";
     let key = cluster.on("node1", create).ok();
     assert!(key.stderr.contains("10.66.0.11:2377"), "{key}");
 
-    let deploy = format!("MINI_KEY={} minictl up -d --monitor 0s", key.text());
+    let deploy = format!(
+        "unset MINI_HOST; MINI_KEY={} minictl up -d --monitor 0s",
+        key.text()
+    );
     in_shop(&cluster, "node2", &deploy).ok();
     visit(&cluster, SITE);
     assert_eq!(ports(&cluster), "tcp/2377 tcp/8080");
@@ -158,15 +166,36 @@ fn a_cluster_that_cannot_be_opened_stays_closed_and_the_advice_opens_it() {
 }
 
 #[test]
-fn a_backup_brings_back_a_damaged_log_and_the_volumes_keep_their_newer_data() {
+fn a_backup_file_replaces_a_damaged_log_and_the_volumes_keep_their_newer_data() {
+    check_restore_after_damage("minictl cluster backup -o ../saved", "../saved");
+}
+
+#[test]
+fn a_repository_replaces_a_damaged_log_and_the_volumes_keep_their_newer_data() {
+    let back_up = r#"
+        echo RESTIC_PASSWORD=swordfish >../backup.env
+        sed -i "s|^volumes: .*|volumes: {data: {x-backup: {to: $(dirname $PWD)/volumes, secret: backup}}}|" compose.yaml
+        echo 'secrets: {backup: {file: ../backup.env}}' >>compose.yaml
+        minictl stack up --monitor 0s; minictl volume backup shop_data
+        minictl cluster backup --repo $(dirname $PWD)/cluster --secret-file ../backup.env"#;
+    check_restore_after_damage(
+        back_up,
+        "--repo $(dirname $PWD)/cluster --secret-file ../backup.env",
+    );
+}
+
+fn check_restore_after_damage(back_up: &str, source: &str) {
     let Some(cluster) = hosts() else {
         return;
     };
-    let prepare = "minictl stack up --monitor 0s
+    let prepare = format!(
+        "minictl stack up --monitor 0s
         echo swordfish | minictl secret create password -
-        minictl cluster backup -o ../saved
-        minictl exec web sh -c 'echo newer >/data/row'";
-    in_shop(&cluster, "node1", prepare).ok();
+        {back_up}
+        minictl exec web sh -c 'echo newer >/data/row'"
+    );
+    in_shop(&cluster, "node1", &prepare).ok();
+    let node = cluster.on("node1", "node ls -q").ok().text();
 
     cluster.lab("kill", ["node1"]).ok();
     let damage = "printf damage | dd of=$(ls $MINI_DATA_ROOT/cluster/raft/log/wal-*.seg) bs=1 seek=200 conv=notrunc";
@@ -176,9 +205,10 @@ fn a_backup_brings_back_a_damaged_log_and_the_volumes_keep_their_newer_data() {
     refused.refused(1, &["the log is damaged", "cluster leave --force"]);
     assert_eq!(visit(&cluster, SITE), "newer");
 
-    let restore = "minictl cluster leave --force; minictl cluster restore ../saved";
-    in_shop(&cluster, "node1", restore).ok();
+    let restore = format!("minictl cluster leave --force; minictl cluster restore {source}");
+    in_shop(&cluster, "node1", &restore).ok();
     assert_eq!(visit(&cluster, SITE), "newer");
+    assert_eq!(cluster.on("node1", "node ls -q").ok().text(), node);
     cluster.on("node1", "secret ls").ok().has("password");
     assert_eq!(ports(&cluster), "tcp/8080");
 }
@@ -190,10 +220,15 @@ fn a_stack_removes_the_volumes_that_it_has_taken_over_from_a_project() {
     };
     in_shop(&cluster, "node1", "minictl up -d").ok();
     let row = visit(&cluster, SITE);
-    in_shop(&cluster, "node1", "minictl down; minictl stack up --monitor 0s").ok();
+    in_shop(
+        &cluster,
+        "node1",
+        "minictl down; minictl stack up --monitor 0s",
+    )
+    .ok();
     assert_eq!(visit(&cluster, SITE), row);
 
     in_shop(&cluster, "node1", "minictl down --volumes").ok();
-    let volumes = cluster.on("node1", "volume ls --local -q").ok();
-    assert_eq!(volumes.text(), "");
+    let data = cluster.sh("node1", "find $MINI_DATA_ROOT/volumes -name row");
+    assert_eq!(data.ok().text(), "");
 }

@@ -230,11 +230,16 @@ impl Networks {
     /// The networks and endpoints that need bridges and rules, including lingering ones.
     pub(crate) fn occupied(&self) -> Result<(Vec<Network>, Vec<Endpoint>)> {
         let mut endpoints = self.state.endpoints()?;
-        let mut networks = self.list()?;
         let used: BTreeSet<&String> = endpoints
             .iter()
             .map(|endpoint| &endpoint.network_id)
             .collect();
+        // While the predefined network is unused, listing it means searching for a free range.
+        let mut networks = if used.iter().any(|id| *id == crate::names::DEFAULT_ID) {
+            self.list()?
+        } else {
+            self.state.networks()?
+        };
         networks.retain(|network| used.contains(&network.id));
 
         for lingering in self.state.lingering()? {

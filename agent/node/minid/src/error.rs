@@ -36,8 +36,9 @@ pub(crate) enum Error {
     StartManager(#[source] ManagerError),
     #[error(
         "start the manager: {0}\n\
-         This host is the only node. To go on with its volumes as they are, run `minictl cluster leave --force`, and deploy the \
-         applications again from their files. That stops the tasks, and the cluster forgets its secrets, keys, alerts and followed branches"
+         This host is the only node. To go on with its volumes as they are, run `minictl cluster leave --force`, which stops the tasks. \
+         Then run `minictl cluster restore` if you have a backup of the cluster. Otherwise deploy the applications again with \
+         `minictl stack up`; their secrets, keys, alerts and followed branches are then lost"
     )]
     OnlyManagerDamaged(#[source] ManagerError),
     #[error("force a new cluster: {0}")]

@@ -1,12 +1,15 @@
 //! The real machine of a daemon.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::v1::NodeUsage;
 use dashboard::HostMeter;
+use engine::{Engine, Volume};
 use model::NodeDescription;
 use worker::{AddressChanges, Executor};
 
+use crate::error::Result;
 use crate::machine::Machine;
 use crate::member::Member;
 use crate::options::Options;
@@ -26,6 +29,13 @@ impl Machine for LinuxMachine {
 
     fn executor(&self, node_id: &str) -> Arc<dyn Executor> {
         work::executor(&self.0, node_id)
+    }
+
+    fn volume_ids(&self) -> Result<BTreeSet<String>> {
+        tokio::task::block_in_place(|| {
+            let volumes = Engine::open(work::config(&self.0))?.volumes().list()?;
+            Ok(volumes.iter().map(Volume::id).collect())
+        })
     }
 
     fn warn_of_stray_tasks(&self) {

@@ -1,6 +1,7 @@
 //! The parts of a node that need a real kernel. `linux.rs` provides them, and `simulated.rs`
 //! replaces them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api::v1::NodeUsage;
@@ -8,6 +9,7 @@ use dashboard::HostMeter;
 use model::NodeDescription;
 use worker::{AddressChanges, Executor};
 
+use crate::error::Result;
 use crate::member::Member;
 use crate::storage::StorageScanner;
 
@@ -21,6 +23,9 @@ pub(crate) trait Machine: Send + Sync {
 
     /// Returns the executor for the tasks of a node.
     fn executor(&self, node_id: &str) -> Arc<dyn Executor>;
+
+    /// Returns the IDs of the volumes that the machine has.
+    fn volume_ids(&self) -> Result<BTreeSet<String>>;
 
     /// Warns if tasks run although the host belongs to no cluster.
     fn warn_of_stray_tasks(&self);

@@ -1,5 +1,6 @@
 //! The daemon as `tests/sim/cluster` runs it: all of a node, on a machine without a kernel.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -87,6 +88,10 @@ impl Machine for SimulatedMachine {
 
     fn executor(&self, _: &str) -> Arc<dyn Executor> {
         self.executor.clone()
+    }
+
+    fn volume_ids(&self) -> crate::error::Result<BTreeSet<String>> {
+        Ok(BTreeSet::new())
     }
 
     fn warn_of_stray_tasks(&self) {}

@@ -13,14 +13,16 @@ use super::settings::Settings;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-/// Create a cluster with this host as its first manager, or open its cluster for other hosts
+/// Create a cluster with this host as its first manager
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   minictl cluster init
   minictl cluster init --advertise-addr 10.0.0.1
   minictl cluster init --autolock
-  minictl cluster init --ssh ssh://root@node1 --package mini_0.2.0_amd64.deb")]
+  minictl cluster init --ssh ssh://root@node1 --package mini_0.2.0_amd64.deb
+
+If this host has become a cluster of one node by itself, this opens it for other hosts. Its tasks keep running.")]
 pub(crate) struct Args {
     #[command(flatten)]
     addresses: AddressArgs,

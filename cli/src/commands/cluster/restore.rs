@@ -81,12 +81,13 @@ pub(crate) fn restore(args: &Args, invocation: &Invocation) -> Outcome {
     let restored = client.restore(tokio_stream::iter(messages))?;
     let address = restored.address.clone();
     show(restored)?;
-    if !api::connect::is_local(&address) {
+    let is_open = !api::connect::is_local(&address);
+    if is_open {
         print(&format!(
             "\nDeploy keys have the addresses of the old managers. If those have changed, set MINI_HOST=tcp://{address} beside MINI_KEY.\n"
         ))?;
     }
-    if old_nodes == Requested::Keep {
+    if is_open && old_nodes == Requested::Keep {
         print_error(OLD_TASKS_WARNING);
     }
     let code = if old_nodes == Requested::Keep || args.detach {

@@ -1,8 +1,8 @@
 //! Prepares the state from a backup for the cluster that continues with it. No leader sees that
 //! state before, so none starts a task on the strength of it.
 
-use model::Cluster;
 use model::volume::BackupHistory;
+use model::{Cluster, Node};
 use orchestrator::volumes::{self, DataWithoutBackups};
 use safeguards::backup::History;
 use store::{Change, State, Transaction, View};
@@ -74,11 +74,15 @@ pub fn is_closed(state: &State) -> bool {
     only_manager_address(state).is_some_and(api::connect::is_local)
 }
 
-/// Returns the address of the manager, if the cluster has no other node.
-fn only_manager_address(state: &State) -> Option<&str> {
+/// Returns the node of a cluster that has no other.
+pub fn only_node(state: &State) -> Option<&Node> {
     let nodes = state.nodes();
-    let only = nodes.iter().next().filter(|_| nodes.len() == 1)?;
-    Some(&only.member.as_ref()?.address)
+    let first = nodes.iter().next()?;
+    (nodes.len() == 1).then_some(first)
+}
+
+fn only_manager_address(state: &State) -> Option<&str> {
+    Some(&only_node(state)?.member.as_ref()?.address)
 }
 
 fn no_cluster() -> Status {

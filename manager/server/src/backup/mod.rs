@@ -20,7 +20,7 @@ use crate::manager::{Manager, ManagerError, Storage};
 use crate::replica::Replica;
 
 pub use file::{BackupError, read, write};
-pub use inherit::{OldNodes, answering_nodes, inherit, is_closed};
+pub use inherit::{OldNodes, answering_nodes, inherit, is_closed, only_node};
 pub use orchestrator::volumes::DataWithoutBackups;
 pub use scheduled::Repositories;
 
@@ -102,15 +102,19 @@ pub async fn force(
     Ok(forced.await?)
 }
 
-/// Admits the node of a restored cluster's first manager.
+/// Admits the node of a restored cluster's first manager. If the backup has that node, only its
+/// certificate and its availability are replaced.
 pub async fn admit(manager: &Manager, node: model::Node) -> Result<(), Status> {
     manager.settle(std::time::Duration::from_secs(10)).await?;
     let admitted = manager.change("", |view| {
-        Ok(if view.nodes().get(&node.id).is_some() {
-            Vec::new()
-        } else {
-            vec![store::Change::create(node.clone())]
-        })
+        let Some(known) = view.nodes().get(&node.id) else {
+            return Ok(vec![store::Change::create(node.clone())]);
+        };
+
+        let mut known = model::Node::clone(known);
+        known.certificate = node.certificate.clone();
+        known.spec.availability = node.spec.availability;
+        Ok(vec![store::Change::update(known)])
     });
     admitted.await.map(|_| ())
 }

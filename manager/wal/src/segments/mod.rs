@@ -255,7 +255,9 @@ impl<D: Disk> Segments<D> {
         match self.disk.create(DRAFT, usual) {
             // Without its manager, a single server can't start its tasks after a reboot.
             Err(error) if error.kind() == io::ErrorKind::StorageFull && small < usual => {
-                self.disk.remove(DRAFT).map_err(|_| error)?;
+                if self.disk.list()?.iter().any(|name| name == DRAFT) {
+                    self.disk.remove(DRAFT)?;
+                }
                 Ok((self.disk.create(DRAFT, small)?, small))
             }
             created => Ok((created?, usual)),

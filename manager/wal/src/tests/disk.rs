@@ -61,6 +61,22 @@ fn a_segment_has_this_format() {
 }
 
 #[test]
+fn the_log_goes_on_in_small_segments_on_a_nearly_full_disk() {
+    let disk = MemDisk::new();
+    disk.full_after(Some(10 << 20));
+    let log = open(&disk, 16 << 20).expect("an empty disk");
+    for at in 1..=10 {
+        let entry = Bytes::from(vec![1; 100_000]);
+        submit(&log, Change::Append(vec![(at, entry)])).expect("durable");
+    }
+    drop(log);
+
+    let log = open(&disk, 16 << 20).expect("a whole log");
+    assert_eq!(log.last_index(), Some(10));
+    assert_eq!(disk.list().expect("names").len(), 5);
+}
+
+#[test]
 fn missing_first_segments_are_detected() {
     for purged in [None, Some(20)] {
         let disk = MemDisk::new();

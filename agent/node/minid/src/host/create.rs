@@ -68,7 +68,7 @@ impl Host {
     ) -> Result<InitReply, Status> {
         server::check_spec(&spec)?;
         let founded = NewCluster::new(spec)?;
-        let (mut node, credential) = self.first_node(&founded.cluster, availability)?;
+        let (mut node, credential) = self.first_node(&founded.cluster, new_id(), availability)?;
         server::check_pools(&founded.cluster.spec, [&node].into_iter())?;
 
         let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(&node.id));
@@ -154,12 +154,12 @@ impl Host {
     pub(super) fn first_node(
         &self,
         cluster: &Cluster,
+        id: String,
         availability: i32,
     ) -> Result<(Node, Credential), Status> {
         let root = RootCa::from_pem(&cluster.root.certificate_pem, &cluster.root.key_pem)
             .map_err(internal)?;
         let bundle = TrustBundle::from_pem(&cluster.root.bundle_pem).map_err(internal)?;
-        let id = new_id();
         let key = NodeKey::generate().map_err(internal)?;
         let life = SignedDuration::from_secs(
             i64::try_from(cluster.spec.certificate_life_s).unwrap_or(i64::MAX / 4),

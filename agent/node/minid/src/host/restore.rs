@@ -2,7 +2,7 @@
 
 use api::v1::restore_request::OldNodes as Requested;
 use api::v1::{InitReply, InitRequest, ListClusterBackupsReply, RestoreReply, RestoreRequest};
-use identity::{DataKey, Identity};
+use identity::{DataKey, Identity, new_id};
 use model::ClusterBackups;
 use safeguards::backup::{Action, Backup, BackupSelector, Failure};
 use server::backup::{self, BootstrapManager, DataWithoutBackups, OldNodes, Repositories};
@@ -23,6 +23,8 @@ pub(super) struct Prepared {
     state: State,
     /// The addresses of the manager; `None` for a cluster that stays closed.
     addresses: Option<ManagerAddresses>,
+    /// The ID of the node in the backup that this host continues to be.
+    own_node: Option<String>,
     /// The backup in the repository that it comes from.
     backup: Option<Backup>,
     warnings: Vec<String>,
@@ -60,7 +62,11 @@ impl Host {
                 (state, None)
             }
         };
-        let old_nodes = old_nodes(request, &state).await?;
+        let own_node = self.find_own_node(request, &state).await?;
+        let old_nodes = match own_node {
+            Some(_) => OldNodes::Keep,
+            None => old_nodes(request, &state).await?,
+        };
         let was_closed = backup::is_closed(&state);
         let addresses = if was_closed && !has_address {
             None
@@ -69,15 +75,42 @@ impl Host {
         };
 
         let mut warnings = backup::inherit(&mut state, old_nodes)?;
-        if was_closed && request.old_nodes() == Requested::ForgetIfSilent {
+        if was_closed && own_node.is_none() && request.old_nodes() == Requested::ForgetIfSilent {
             warnings.push(UNKNOWN_OLD_SERVER.to_owned());
         }
         Ok(Prepared {
             addresses,
+            own_node,
             state,
             backup,
             warnings,
         })
+    }
+
+    /// Returns the ID of the only node in a backup, if this host is that node and has lost only its
+    /// log. Its volumes then stay as they are, because they are newer than their backups.
+    async fn find_own_node(
+        &self,
+        request: &RestoreRequest,
+        state: &State,
+    ) -> Result<Option<String>, Status> {
+        let Some(node) = backup::only_node(state) else {
+            return Ok(None);
+        };
+
+        let is_own = match request.old_nodes() {
+            Requested::Forget => false,
+            // The node of a closed cluster has no other way to come back.
+            Requested::Keep if backup::is_closed(state) => true,
+            Requested::Keep | Requested::ForgetIfSilent => {
+                let here = self.0.machine().volume_ids().map_err(Status::internal)?;
+                let mut volumes = state.volumes().iter();
+                // A clone of the disk has the volumes too, but then the original answers.
+                volumes.any(|volume| here.contains(&volume.id))
+                    && backup::answering_nodes(state).await.is_empty()
+            }
+        };
+        Ok(is_own.then(|| node.id.clone()))
     }
 
     pub(super) async fn restore_cluster(
@@ -85,8 +118,9 @@ impl Host {
         request: InitRequest,
         prepared: Prepared,
     ) -> Result<RestoreReply, Status> {
+        let node_id = prepared.own_node.unwrap_or_else(new_id);
         let made = self
-            .continue_with(request, prepared.state, prepared.addresses)
+            .continue_with(request, prepared.state, node_id, prepared.addresses)
             .await?;
         Ok(RestoreReply {
             node_id: made.node_id,
@@ -118,6 +152,7 @@ impl Host {
         &self,
         request: InitRequest,
         restored: State,
+        node_id: String,
         addresses: Option<ManagerAddresses>,
     ) -> Result<InitReply, Status> {
         let _changing = self.0.lock().await;
@@ -126,9 +161,9 @@ impl Host {
             .cluster()
             .cloned()
             .ok_or_else(|| Status::invalid_argument("the backup contains no cluster"))?;
-        let (node, credential) = self.first_node(&cluster, request.availability)?;
+        let (node, credential) = self.first_node(&cluster, node_id, request.availability)?;
         let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(&node.id));
-        let is_alone = restored.nodes().is_empty();
+        let is_alone = restored.nodes().iter().all(|other| other.id == node.id);
         let raft_id = new_raft_id();
         let founder = BootstrapManager {
             node_id: node.id.clone(),

@@ -105,6 +105,7 @@ struct Inner {
     health_files: SharedWatcher,
     turns: Turns,
     programming: Semaphore,
+    reading: Semaphore,
     programmer: Arc<NetworkProgrammer>,
     tunnel: Tunnel,
     proxy: Proxy,
@@ -175,6 +176,7 @@ impl EngineExecutor {
             health_files: SharedWatcher::default(),
             turns: Turns::new(AT_ONCE),
             programming: Semaphore::new(AT_ONCE),
+            reading: Semaphore::new(threads::READS_AT_ONCE),
         })))
     }
 
@@ -189,7 +191,7 @@ impl EngineExecutor {
             Ok(process.map(|process| (process, health::path(&inner.engine, &id))))
         };
         let found = self
-            .for_container(container, "watching a container", look)
+            .read_container(container, "watching a container", look)
             .await?;
         found
             .map(|(process, path)| Ok((Process::of(process)?, path)))
@@ -328,7 +330,7 @@ impl Executor for EngineExecutor {
             let id = container.to_owned();
             let look = move |inner: &Inner| inner.look(&id);
             let now = self
-                .for_container(container, "watching a container", look)
+                .read_container(container, "watching a container", look)
                 .await?;
             if now.observed != *before {
                 return Ok(now);
@@ -427,7 +429,7 @@ impl Executor for EngineExecutor {
     async fn listening(&self, container: String) -> Option<model::Listening> {
         let id = container.clone();
         let read = move |inner: &Inner| Ok(inner.runs.listening(&id));
-        let ports = self.for_container(&container, "reading sockets", read);
+        let ports = self.read_container(&container, "reading sockets", read);
         ports.await.ok()?
     }
 
