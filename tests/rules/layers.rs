@@ -383,6 +383,7 @@ const LAYERS: &[&str] = &[
     "runtime",
     "images",
     "manager",
+    "compose",
     "agent",
     "cli",
     "tests",

@@ -12,7 +12,7 @@ const VIEWS: &[&str] = &[
     "cli/src/commands/system/doctor.rs",
     "cli/src/commands/why",
     "cli/src/commands/alert",
-    "cli/alerts/src",
+    "agent/node/alerts/src",
     "cli/src/commands/ui",
     "agent/frontend/dashboard/src",
     "agent/node/minid/src/metrics.rs",

@@ -11,8 +11,8 @@ use crate::rules::{packages, sources};
 const SERVES_OTHERS: [&str; 8] = [
     "agent/host/backup",
     "agent/host/mirror",
-    "cli/compose",
-    "cli/follow",
+    "compose",
+    "agent/node/follow",
     "cli/remote",
     "cli/src/commands/follow",
     "cli/src/commands/stack",
@@ -38,7 +38,7 @@ const EXCEPTIONS: [(&str, usize); 13] = [
     ("agent/host/mirror/src/compare.rs", 1),
     ("agent/host/mirror/src/writer.rs", 1),
     // Files that the user has named on this machine. For a stack's commit, that is its sandbox.
-    ("cli/compose/src/file_system.rs", 1),
+    ("compose/src/file_system.rs", 1),
     ("cli/remote/src/caller.rs", 3),
     ("cli/remote/src/inputs.rs", 1),
     ("cli/src/commands/stack/files/folders.rs", 1),

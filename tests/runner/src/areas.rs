@@ -173,13 +173,13 @@ mod tests {
 
     const TABLE: &str = r#"area = [
         { paths = ["cli"], tests = ["tests::host::"] },
-        { paths = ["cli/compose"], tests = ["tests::stacks::"] },
+        { paths = ["cli/project"], tests = ["tests::stacks::"] },
     ]"#;
 
     fn all() -> [Test; 7] {
         [
             Test::example("cli::a", Tier::Quick),
-            Test::example("compose::b", Tier::Quick),
+            Test::example("project::b", Tier::Quick),
             Test::example("tests::host::ps::c", Tier::Quick),
             Test::example("tests::host::ps::d", Tier::Ci),
             Test::example("tests::stacks::up::e", Tier::Ci),
@@ -193,7 +193,7 @@ mod tests {
         let areas: Areas = toml::from_str(TABLE).unwrap();
         let packages = [
             ("cli", "cli"),
-            ("compose", "cli/compose"),
+            ("project", "cli/project"),
             ("tests", "tests"),
         ];
         let packages = packages.map(|(name, directory)| Package {
@@ -203,7 +203,7 @@ mod tests {
 
         for (file, expected) in [
             ("cli/src/lib.rs", "acdr"),
-            ("cli/compose/src/lib.rs", "ber"),
+            ("cli/project/src/lib.rs", "ber"),
             ("clippy.toml", "cr"),
             ("Cargo.lock", "abcr"),
             ("tests/kit/src/host.rs", "cr"),

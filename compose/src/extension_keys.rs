@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn the_reference_describes_each_key() {
-        let reference = include_str!("../../../docs/reference/compose-files.md");
+        let reference = include_str!("../../docs/reference/compose-files.md");
         for (key, _) in KEYS {
             assert!(reference.contains(&format!("`{key}")), "{key}");
         }

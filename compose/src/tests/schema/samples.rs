@@ -153,10 +153,7 @@ pub(super) struct Sample {
 
 /// Returns the samples of all keys, each as the top level of a file.
 pub(super) fn all() -> Vec<Sample> {
-    let script = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../tests/setup/compose-schema"
-    );
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/setup/compose-schema");
     let output = Command::new(script).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 

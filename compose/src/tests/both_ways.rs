@@ -8,7 +8,7 @@ use model::{ComposeOrigin, STACK_LABEL, ServiceSpec};
 
 use crate::{Dialect, Project, Request, Source, load, load_project};
 
-const REFERENCE: &str = include_str!("../../../../docs/reference/compose-files.md");
+const REFERENCE: &str = include_str!("../../../docs/reference/compose-files.md");
 
 /// A value for each key. Those of `deploy` begin with that word.
 const SAMPLES: &str = r#"
