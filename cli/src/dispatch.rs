@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use client::{Endpoint, Target};
 use remote::{Caller, Forwarding};
 
-use crate::arguments::line::CommandLine;
 use crate::arguments::reach::Program;
-use crate::arguments::verb::Verb;
+use crate::command_line::CommandLine;
+use crate::command_line::verb::Verb;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::{Invocation, ThisHost};
 use crate::{arguments, commands};

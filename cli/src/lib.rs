@@ -2,9 +2,10 @@
 //! `minictl`: how a person talks to containers and to clusters. It parses a command line that is
 //! spelt as Docker spells it, calls a library, and prints the result.
 //!
-//! `arguments` parses the words, and each verb declares where it runs. `dispatch` then forwards it
-//! with the crate `remote`, or runs its file in `commands`. Containers of this host are `engine`'s,
-//! which does the work in this very process. A cluster is asked with the crate `client`.
+//! `command_line` parses the words into a verb with its `arguments`, and each verb declares where
+//! it runs. `dispatch` then forwards it with the crate `remote`, or runs its file in `commands`.
+//! Containers of this host are `engine`'s, which does the work in this very process. A cluster is
+//! asked with the crate `client`.
 //!
 //! On macOS, only the modules without an engine are compiled, and the program is [`client_main`].
 
@@ -19,6 +20,7 @@ mod arguments;
 mod backups;
 mod cluster_images;
 mod cluster_volumes;
+mod command_line;
 mod commands;
 mod dispatch;
 mod failure;

@@ -475,7 +475,7 @@ pub(super) fn flag(command: &clap::Command, path: &str, typed: &str) -> Option<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arguments::line::CommandLine;
+    use crate::command_line::CommandLine;
 
     /// The command of these words, as far as they are verbs, and the words after it.
     fn at<'a>(words: &[&'a str]) -> (&'static clap::Command, Vec<&'a str>) {

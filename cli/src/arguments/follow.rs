@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
+use super::quota::quota;
 use crate::arguments::reach::Reach;
-use crate::commands::key::create::quota;
 
 /// Deploy each new commit of a Git branch
 #[derive(Debug, Subcommand)]

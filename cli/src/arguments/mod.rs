@@ -5,18 +5,17 @@ mod alternatives;
 pub(crate) mod builder;
 pub(crate) mod compose;
 pub(crate) mod container;
-mod docker_options;
+pub(crate) mod docker_options;
 pub(crate) mod everyday;
 pub(crate) mod follow;
 pub(crate) mod image;
-pub(crate) mod line;
 pub(crate) mod manifest;
 pub(crate) mod network;
+pub(crate) mod quota;
 pub(crate) mod reach;
 pub(crate) mod site;
 pub(crate) mod standalone;
 pub(crate) mod system;
-pub(crate) mod verb;
 pub(crate) mod volume;
 
 use std::error::Error as _;
@@ -139,7 +138,7 @@ fn code(error: &clap::Error, path: &str) -> i32 {
 }
 
 /// What is wrong, and what to use instead or where to read on.
-fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
+pub(crate) fn message(error: &clap::Error, command: &clap::Command, path: &str) -> String {
     let typed = context(error, ContextKind::InvalidArg);
     let verbs = path.strip_prefix("minictl").unwrap_or(path).trim_start();
     let what = match error.kind() {
@@ -237,7 +236,7 @@ fn context(error: &clap::Error, kind: ContextKind) -> String {
 }
 
 /// The command that refused what was typed, and how it is called: `minictl network create`.
-fn command_of<'a>(
+pub(crate) fn command_of<'a>(
     mut command: &'a clap::Command,
     error: &clap::Error,
     typed: &[String],
@@ -264,7 +263,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::arguments::line::CommandLine;
+    use crate::command_line::CommandLine;
 
     #[test]
     fn switches_may_have_a_value() {

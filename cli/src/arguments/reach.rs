@@ -211,8 +211,8 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::arguments::line::CommandLine;
-    use crate::arguments::verb::Verb;
+    use crate::command_line::CommandLine;
+    use crate::command_line::verb::Verb;
 
     fn reach(line: &str) -> Reach {
         let words = ["minictl"].into_iter().chain(line.split(' '));

@@ -1,11 +1,13 @@
 //! The arguments of `minictl system`.
 
+use std::path::PathBuf;
+
 use clap::Subcommand;
+use provision::Server;
 use remote::Hangup;
 
 use crate::arguments::reach::Reach;
 use crate::arguments::standalone::EventsArgs;
-use crate::commands::install;
 
 /// Show disk usage
 #[derive(Debug, clap::Args)]
@@ -39,6 +41,20 @@ pub(crate) struct JobsArgs {
     pub(crate) jobs: Vec<HostJob>,
 }
 
+/// Install or upgrade mini on a server that is in no cluster, over ssh
+#[derive(Debug, clap::Args)]
+#[command(
+    after_help = "Example: minictl system install ssh://root@prod --package mini_0.2.0_amd64.deb"
+)]
+pub(crate) struct InstallArgs {
+    /// Install this Debian package of mini (or the right one in this folder)
+    #[arg(long, value_name = "PATH")]
+    pub(crate) package: PathBuf,
+    /// Server: USER@HOST[:PORT], as root or with sudo
+    #[arg(value_name = "URL")]
+    pub(crate) server: Server,
+}
+
 /// Manage this installation
 #[derive(Debug, Subcommand)]
 pub(crate) enum SystemCommand {
@@ -48,7 +64,7 @@ pub(crate) enum SystemCommand {
     Doctor(DoctorArgs),
     Events(EventsArgs),
     Info(InfoArgs),
-    Install(install::Args),
+    Install(InstallArgs),
     Jobs(JobsArgs),
     Prune(PruneArgs),
     StartContainers(StartContainersArgs),

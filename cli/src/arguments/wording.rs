@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::{Command, CommandFactory};
 
 use super::without_global_options;
-use crate::arguments::line::CommandLine;
+use crate::command_line::CommandLine;
 
 /// `--help` of a command line, on a terminal of 100 columns.
 fn help(root: &Command, path: &str) -> String {

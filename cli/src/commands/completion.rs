@@ -3,7 +3,7 @@
 use clap::CommandFactory;
 use clap_complete::Shell;
 
-use crate::arguments::line::CommandLine;
+use crate::command_line::CommandLine;
 use crate::failure::{Outcome, print};
 
 /// Generate the autocompletion script for a shell

@@ -61,7 +61,7 @@ pub(crate) mod volume;
 #[cfg(target_os = "linux")]
 pub(crate) mod why;
 
-use crate::arguments::verb::{HostVerb, Verb};
+use crate::command_line::verb::{HostVerb, Verb};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 

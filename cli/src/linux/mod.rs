@@ -5,7 +5,7 @@ mod host;
 
 use std::process::ExitCode;
 
-use crate::arguments::line::{Command, CommandLine, Noun};
+use crate::command_line::{Command, CommandLine, Noun};
 use crate::commands::internal::InternalCommand;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::arguments::line::CommandLine;
 use crate::arguments::{alternatives, parse};
+use crate::command_line::CommandLine;
 
 /// Values for the options that don't take `1`.
 const VALUES: &str = "--ansi=never --progress=json --builder=default --provenance=false --sbom=false \

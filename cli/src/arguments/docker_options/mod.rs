@@ -3,7 +3,7 @@
 
 /// What an option is to us.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MissingReason {
+pub(crate) enum MissingReason {
     /// It would mean something here.
     Refused,
     /// It means nothing on Linux, or without Docker's daemon.
@@ -89,7 +89,7 @@ const MISSING: &[(&[&str], &[&str], MissingReason, &str)] = &[
 ];
 
 /// Why a verb doesn't have an option. `path` is the command without `minictl`.
-pub(super) fn missing(path: &str, option: &str) -> Option<(MissingReason, &'static str)> {
+pub(crate) fn missing(path: &str, option: &str) -> Option<(MissingReason, &'static str)> {
     let verb = path.strip_prefix("container ").unwrap_or(path);
     let mut rows = MISSING.iter();
     let row = rows.find(|(verbs, options, ..)| verbs.contains(&verb) && options.contains(&option));
@@ -98,5 +98,3 @@ pub(super) fn missing(path: &str, option: &str) -> Option<(MissingReason, &'stat
 
 #[cfg(test)]
 mod compose_tests;
-#[cfg(test)]
-mod tests;

@@ -231,7 +231,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::arguments::line::CommandLine;
+    use crate::command_line::CommandLine;
 
     #[test]
     fn the_name_of_another_kind_of_object_gets_a_suggestion() {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::CommandFactory;
 
-use crate::arguments::line::CommandLine;
+use crate::command_line::CommandLine;
 use crate::failure::{Failure, Outcome};
 
 /// Write a manual page for each verb

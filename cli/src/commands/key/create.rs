@@ -7,9 +7,9 @@ use client::Client;
 use console::warn;
 use identity::{Credential, DeployCredential, IdentityError, NodeKey, TrustBundle};
 use model::DeployKey;
-use model::key::Resource;
 use spec::duration::Span;
 
+use crate::arguments::quota::quota;
 use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -103,17 +103,4 @@ pub(crate) fn issue(
         },
     };
     Ok((credential, reply.missing))
-}
-
-/// Reads the value of `--quota`.
-pub(crate) fn quota(text: &str) -> Result<(String, u64), Failure> {
-    let (name, amount) = text.split_once('=').unwrap_or((text, ""));
-    let resource = Resource::named(name).ok_or_else(|| {
-        let names = Resource::ALL.map(Resource::name).join(", ");
-        format!("`{name}` is not a quota; use one of {names}")
-    })?;
-    let amount = resource.parse(amount);
-    let amount = amount
-        .ok_or_else(|| Failure::new("use an amount such as tasks=500, memory=16g or cpus=2.5"))?;
-    Ok((name.to_owned(), amount))
 }

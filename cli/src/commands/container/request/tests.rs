@@ -3,7 +3,7 @@ use spec::mode::PullPolicy;
 use spec::network::NetworkAttach;
 
 use super::*;
-use crate::arguments::line::{Command, CommandLine};
+use crate::command_line::{Command, CommandLine};
 
 fn request(line: &str) -> Result<Request, Failure> {
     let Command::Run(args) = CommandLine::try_parse_from(line.split_whitespace())

@@ -1,22 +1,22 @@
 //! The verb that a command line means. Shortcuts such as `ps` and `up` are resolved here.
 
-use super::alert::AlertCommand;
-use super::builder::BuilderCommand;
-use super::compose::project::Settings;
-use super::compose::{ComposeArgs, ComposeCommand};
-use super::container::ContainerCommand;
-use super::everyday::{self, DebugArgs, MaintenanceCommand, PortForwardArgs};
-use super::follow::{FollowCommand, OutdatedArgs};
-use super::image::ImageCommand;
-use super::image::store::SearchArgs;
-use super::line::{Command, Noun};
-use super::manifest::ManifestCommand;
-use super::network::NetworkCommand;
-use super::reach::Reach;
-use super::site::{RequestsArgs, SiteCommand};
-use super::standalone::{AdoptArgs, DockerSocketArgs, InspectArgs, UiArgs, WhyArgs};
-use super::system::{SystemCommand, VersionArgs};
-use super::volume::VolumeCommand;
+use super::{Command, Noun};
+use crate::arguments::alert::AlertCommand;
+use crate::arguments::builder::BuilderCommand;
+use crate::arguments::compose::project::Settings;
+use crate::arguments::compose::{ComposeArgs, ComposeCommand};
+use crate::arguments::container::ContainerCommand;
+use crate::arguments::everyday::{self, DebugArgs, MaintenanceCommand, PortForwardArgs};
+use crate::arguments::follow::{FollowCommand, OutdatedArgs};
+use crate::arguments::image::ImageCommand;
+use crate::arguments::image::store::SearchArgs;
+use crate::arguments::manifest::ManifestCommand;
+use crate::arguments::network::NetworkCommand;
+use crate::arguments::reach::Reach;
+use crate::arguments::site::{RequestsArgs, SiteCommand};
+use crate::arguments::standalone::{AdoptArgs, DockerSocketArgs, InspectArgs, UiArgs, WhyArgs};
+use crate::arguments::system::{InstallArgs, SystemCommand, VersionArgs};
+use crate::arguments::volume::VolumeCommand;
 use crate::commands::certificate::CertificateCommand;
 use crate::commands::cluster::ClusterCommand;
 use crate::commands::config::ConfigCommand;
@@ -27,7 +27,7 @@ use crate::commands::secret::SecretCommand;
 use crate::commands::service::ServiceCommand;
 use crate::commands::stack::StackCommand;
 use crate::commands::task::TaskCommand;
-use crate::commands::{completion, install, login, logout};
+use crate::commands::{completion, login, logout};
 #[cfg(target_os = "linux")]
 use crate::commands::{internal::InternalCommand, lab::LabCommand};
 
@@ -45,7 +45,7 @@ pub(crate) enum Verb {
     Stack(StackCommand),
     Task(TaskCommand),
     Completion(completion::Args),
-    Install(install::Args),
+    Install(InstallArgs),
     Login(login::Args),
     Logout(logout::Args),
     PortForward(PortForwardArgs),

@@ -1,25 +1,31 @@
 //! The tree of verbs: all that can be typed.
 
+#[cfg(test)]
+mod run_options_tests;
+pub(crate) mod verb;
+
 use std::ffi::OsString;
 use std::sync::OnceLock;
 
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use super::alert::AlertCommand;
-use super::builder::BuilderCommand;
-use super::compose::ComposeArgs;
-use super::compose::lifecycle::{TopLevelDown, TopLevelUp};
-use super::container::{ContainerCommand, access, information, lifecycle};
-use super::everyday::{DebugArgs, MaintenanceCommand, PortForwardArgs};
-use super::follow::{FollowCommand, OutdatedArgs};
-use super::image::build::BuildArgs;
-use super::image::{ImageCommand, store};
-use super::manifest::ManifestCommand;
-use super::network::NetworkCommand;
-use super::site::{RequestsArgs, SiteCommand};
-use super::standalone::{AdoptArgs, DockerSocketArgs, EventsArgs, InspectArgs, UiArgs, WhyArgs};
-use super::system::{DoctorArgs, InfoArgs, SystemCommand, VersionArgs};
-use super::volume::VolumeCommand;
+use crate::arguments::alert::AlertCommand;
+use crate::arguments::builder::BuilderCommand;
+use crate::arguments::compose::ComposeArgs;
+use crate::arguments::compose::lifecycle::{TopLevelDown, TopLevelUp};
+use crate::arguments::container::{ContainerCommand, access, information, lifecycle};
+use crate::arguments::everyday::{DebugArgs, MaintenanceCommand, PortForwardArgs};
+use crate::arguments::follow::{FollowCommand, OutdatedArgs};
+use crate::arguments::image::build::BuildArgs;
+use crate::arguments::image::{ImageCommand, store};
+use crate::arguments::manifest::ManifestCommand;
+use crate::arguments::network::NetworkCommand;
+use crate::arguments::site::{RequestsArgs, SiteCommand};
+use crate::arguments::standalone::{
+    AdoptArgs, DockerSocketArgs, EventsArgs, InspectArgs, UiArgs, WhyArgs,
+};
+use crate::arguments::system::{DoctorArgs, InfoArgs, SystemCommand, VersionArgs};
+use crate::arguments::volume::VolumeCommand;
 use crate::commands::certificate::CertificateCommand;
 use crate::commands::cluster::ClusterCommand;
 use crate::commands::config::ConfigCommand;

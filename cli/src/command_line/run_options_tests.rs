@@ -6,9 +6,9 @@ use std::fmt::Write as _;
 
 use clap::Parser;
 
-use super::{MissingReason, missing};
-use crate::arguments::line::{Command, CommandLine};
+use crate::arguments::docker_options::{MissingReason, missing};
 use crate::arguments::{command_of, message};
+use crate::command_line::{Command, CommandLine};
 use crate::commands::container::request;
 
 const DOCUMENT: &str = concat!(
