@@ -173,8 +173,8 @@ fn a_backup_file_replaces_a_damaged_log_and_the_volumes_keep_their_newer_data() 
 #[test]
 fn a_repository_replaces_a_damaged_log_and_the_volumes_keep_their_newer_data() {
     let back_up = r#"
-        echo RESTIC_PASSWORD=swordfish >../backup.env
-        sed -i "s|^volumes: .*|volumes: {data: {x-backup: {to: $(dirname $PWD)/volumes, secret: backup}}}|" compose.yaml
+        mkdir ../volumes ../cluster; echo RESTIC_PASSWORD=swordfish >../backup.env
+        sed -i "s|^volumes: .*|volumes: {data: {x-backup: {repo: $(dirname $PWD)/volumes, schedule: '@yearly', secret: backup}}}|" compose.yaml
         echo 'secrets: {backup: {file: ../backup.env}}' >>compose.yaml
         minictl stack up --monitor 0s; minictl volume backup shop_data
         minictl cluster backup --repo $(dirname $PWD)/cluster --secret-file ../backup.env"#;

@@ -10,6 +10,7 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::cluster_images::wait_for_managers;
+use crate::commands::cluster::single;
 use crate::failure::{Failure, print};
 use crate::invocation::Invocation;
 
@@ -21,6 +22,7 @@ pub(crate) fn push(
     invocation: &Invocation,
 ) -> Result<(), Failure> {
     let image = engine.images().get(&reference.canonical())?;
+    single::ensure(invocation)?;
     let summary = push_as(engine, &image, reference, invocation)?;
 
     print(&if quiet {
