@@ -40,21 +40,10 @@ pub const TRANSFER_WINDOW: u32 = 8 << 20;
 /// data.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Returns the address of a manager that accepts no connections of other hosts. It names a socket
-/// in the abstract namespace (unix(7)), which needs no file, and which sandboxes can reach too.
-pub fn local_address(node_id: &str) -> String {
-    format!("@mini-manager-{node_id}")
-}
-
-/// Returns the path of the socket that a [`local_address`] names, or `None` for `host:port`.
-pub fn local_socket(address: &str) -> Option<PathBuf> {
-    let name = address.strip_prefix('@')?;
-    Some(format!("\0{name}").into())
-}
-
-/// Returns whether this is a [`local_address`].
+/// Returns whether the address of a manager is the path of a unix socket, and not `host:port`. The
+/// manager of a closed cluster has such an address, which only root on its own host can reach.
 pub fn is_local(address: &str) -> bool {
-    local_socket(address).is_some()
+    address.starts_with('/')
 }
 
 /// A channel over a unix socket; connects when it is first used.
@@ -135,10 +124,11 @@ async fn connect_tls(
     shaking.await.map_err(timed_out)?
 }
 
-/// Opens a connection to `host:port` or to a [`local_address`], without TLS and without a timeout.
+/// Opens a connection to `host:port` or to a [local](is_local) address, without TLS and without a
+/// timeout.
 pub async fn plain(address: &str) -> io::Result<HostStream> {
-    if let Some(socket) = local_socket(address) {
-        return UnixStream::connect(socket).await.map(HostStream::Local);
+    if is_local(address) {
+        return UnixStream::connect(address).await.map(HostStream::Local);
     }
     if let Some(host) = simulation::host() {
         let address = address.parse().map_err(io::Error::other)?;

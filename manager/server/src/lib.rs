@@ -139,6 +139,7 @@ mod unauthenticated;
 
 #[cfg(any(test, feature = "fuzz"))]
 pub use handlers::fuzz;
+pub use handlers::join_path::move_only_manager;
 pub use handlers::{check_pools, check_spec, refuse_beside_majority};
 pub use image_port::serve_nodes;
 pub use interim::{interim_credential, stored_cluster};

@@ -1,9 +1,11 @@
 //! The ports of the cluster: TLS connections with authenticated peers.
 
+use std::fs::{self, Permissions};
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -72,15 +74,19 @@ impl Listening {
         socket.listen(BACKLOG).map(Port::Tcp).map(Listening)
     }
 
-    /// Binds the [socket](api::connect::local_socket) of a closed cluster instead of a port.
+    /// Binds the [socket](api::connect::is_local) of a closed cluster instead of a port. It
+    /// replaces the file of an earlier manager, and only the owner may connect.
     ///
     /// # Errors
-    /// If it is in use.
+    /// If the file can't be created.
     ///
     /// # Panics
     /// Outside of a tokio runtime.
     pub fn locally(socket: &Path) -> io::Result<Self> {
-        UnixListener::bind(socket).map(Port::Local).map(Listening)
+        sys::files::remove(socket)?;
+        let listener = UnixListener::bind(socket)?;
+        fs::set_permissions(socket, Permissions::from_mode(0o600))?;
+        Ok(Listening(Port::Local(listener)))
     }
 
     /// The address that was taken.

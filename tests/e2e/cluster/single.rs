@@ -112,10 +112,32 @@ fn only_a_valid_change_creates_the_cluster_and_two_at_once_share_it() {
 }
 
 #[test]
+fn a_daemon_that_is_killed_while_it_creates_the_cluster_can_create_it_again() {
+    let Some(cluster) = Cluster::unjoined_hosts(1) else {
+        return;
+    };
+    let pid = cluster.pid("node1");
+    let kill = format!(
+        "echo 1 | timeout 5 minictl config create one - &
+        until [ -e $MINI_DATA_ROOT/cluster/node.json ]; do :; done; kill -9 {pid}; wait"
+    );
+    cluster.sh("node1", &kill).ok();
+
+    cluster.lab("start", ["node1"]).ok();
+    cluster.create_config("node1", "two").ok();
+    cluster.wait_until_ready("node1", "node1");
+}
+
+#[test]
 fn a_deploy_key_opens_the_port_of_the_manager_and_no_other() {
     let Some(cluster) = hosts() else {
         return;
     };
+    cluster
+        .on("node1", "key create bad/name --stack shop")
+        .refused(1, &["not a valid name"]);
+    assert_eq!(ports(&cluster), "");
+
     let create = "key create ci --stack shop --allow host=* --allow port=8080/http --allow registry=127.0.0.1:5000";
     let key = cluster.on("node1", create).ok();
     assert!(key.stderr.contains("10.66.0.11:2377"), "{key}");
@@ -139,7 +161,8 @@ fn a_cluster_that_cannot_be_opened_stays_closed_and_the_advice_opens_it() {
     let second = "ip link add docker0 type bridge; ip address add 172.17.0.1/16 dev docker0";
     cluster.sh("node1", second).ok();
 
-    let refusals: [(&str, &[&str]); 3] = [
+    let refusals: [(&str, &[&str]); 4] = [
+        ("key create ci --stack shop", &["several addresses"]),
         (
             "cluster join-token worker",
             &["several addresses", "minictl cluster init"],
@@ -158,8 +181,22 @@ fn a_cluster_that_cannot_be_opened_stays_closed_and_the_advice_opens_it() {
         assert_eq!(ports(&cluster), "tcp/8080", "{line}");
     }
 
-    let opened = cluster.on("node1", "cluster init --advertise-addr eth0");
-    opened.ok().has("10.66.0.11:2377");
+    assert_eq!(
+        cluster.on("node1", "key ls --format {{.Name}}").ok().text(),
+        ""
+    );
+
+    // Behind NAT, the address is not one of the host. A mistyped one can be corrected.
+    let opened = cluster.on("node1", "cluster init --advertise-addr 192.0.2.1");
+    opened.ok().has("192.0.2.1:2377");
+    let again = "cluster init --advertise-addr eth0";
+    cluster
+        .on("node1", again)
+        .refused(1, &["--force-new-cluster"]);
+    cluster
+        .on("node1", format!("{again} --force-new-cluster"))
+        .ok();
+
     let token = cluster.on("node1", "cluster join-token worker");
     token.ok().has("10.66.0.11:2377");
     assert_eq!(cluster.on("node1", "ps -q").ok().text(), container);
@@ -173,14 +210,14 @@ fn a_backup_file_replaces_a_damaged_log_and_the_volumes_keep_their_newer_data() 
 #[test]
 fn a_repository_replaces_a_damaged_log_and_the_volumes_keep_their_newer_data() {
     let back_up = r#"
-        mkdir ../volumes ../cluster; echo RESTIC_PASSWORD=swordfish >../backup.env
+        mkdir ../volumes ../cluster; echo RESTIC_PASSWORD=swordfish >../backup.env; echo RESTIC_PASSWORD=herring >../cluster.env
         sed -i "s|^volumes: .*|volumes: {data: {x-backup: {repo: $(dirname $PWD)/volumes, schedule: '@yearly', secret: backup}}}|" compose.yaml
         echo 'secrets: {backup: {file: ../backup.env}}' >>compose.yaml
         minictl stack up --monitor 0s; minictl volume backup shop_data
-        minictl cluster backup --repo $(dirname $PWD)/cluster --secret-file ../backup.env"#;
+        minictl cluster backup --repo $(dirname $PWD)/cluster --secret-file ../cluster.env"#;
     check_restore_after_damage(
         back_up,
-        "--repo $(dirname $PWD)/cluster --secret-file ../backup.env",
+        "--repo $(dirname $PWD)/cluster --secret-file ../cluster.env",
     );
 }
 

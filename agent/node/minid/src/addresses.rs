@@ -1,6 +1,7 @@
 //! The listen address and the advertised address of this node.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::path::PathBuf;
 
 use tonic::Status;
 
@@ -36,15 +37,21 @@ impl ManagerAddresses {
         })
     }
 
-    /// Returns addresses at which only this host reaches the manager of this node.
-    pub(crate) fn closed(node_id: &str) -> Self {
-        let address = api::connect::local_address(node_id);
+    /// Returns addresses at which only this host reaches the manager.
+    pub(crate) fn closed(options: &Options) -> Self {
+        let address = local_socket(options).display().to_string();
         ManagerAddresses {
             listen: address.clone(),
             advertise: address,
             is_default: false,
         }
     }
+}
+
+/// Returns the path at which the manager of a closed cluster listens.
+pub(crate) fn local_socket(options: &Options) -> PathBuf {
+    let socket = options.run_root.join("local.sock");
+    std::path::absolute(&socket).unwrap_or(socket)
 }
 
 /// An address that is wrong, or can't be chosen.

@@ -6,6 +6,7 @@ use identity::{Identity, UnlockKey};
 use server::Tls;
 use worker::Worker;
 
+use crate::addresses::ManagerAddresses;
 use crate::daemon::{Daemon, Phase};
 use crate::error::{Error, Result};
 use crate::machine::Machine;
@@ -43,6 +44,13 @@ impl Daemon {
     async fn load(&self) -> Phase {
         let phase = match self.files().vault().load() {
             Ok(None) => Phase::Inactive,
+            Ok(Some(_)) if self.files().load().is_ok_and(|state| state.is_founding) => {
+                tracing::warn!("the creation of a cluster was interrupted, and is undone");
+                match self.files().forget() {
+                    Ok(()) => Phase::Inactive,
+                    Err(error) => Phase::Failed(error.to_string()),
+                }
+            }
             Ok(Some(Err(locked))) => Phase::Locked(locked),
             Ok(Some(Ok(identity))) => self.activate(identity, None).await,
             Err(error) => Phase::Failed(error.to_string()),
@@ -76,6 +84,10 @@ impl Daemon {
         );
         // It may have changed while the daemon did not run.
         host_state::update_address(&member);
+        if state.is_closed() {
+            let addresses = ManagerAddresses::closed(self.options());
+            member.change_state(|state| state.set_addresses(&addresses))?;
+        }
         if let Some(raft_id) = state.forcing {
             self.force_new_cluster(&member, raft_id).await?;
         } else if state.is_clone {

@@ -35,9 +35,9 @@ pub(crate) enum Error {
     #[error("start the manager: {0}")]
     StartManager(#[source] ManagerError),
     #[error(
-        "start the manager: {0}\n\
+        "start the manager: {0}.\n\
          This host is the only node. To go on with its volumes as they are, run `minictl cluster leave --force`, which stops the tasks. \
-         Then run `minictl cluster restore` if you have a backup of the cluster. Otherwise deploy the applications again with \
+         If you have a backup of the cluster, then run `minictl cluster restore` with its file or with --repo. Otherwise deploy the applications again with \
          `minictl stack up`; their secrets, keys, alerts and followed branches are then lost"
     )]
     OnlyManagerDamaged(#[source] ManagerError),

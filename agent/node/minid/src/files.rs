@@ -27,9 +27,11 @@ pub(crate) struct NodeState {
     /// Whether another host was found to be this node. Until the managers accept this one after
     /// all, it runs neither tasks nor a manager, also after a reboot.
     pub(crate) is_clone: bool,
+    /// Whether its cluster is still being created. Nobody has been told that it exists.
+    pub(crate) is_founding: bool,
     /// Whether it is the only node of its cluster. It then opens no ports for other nodes.
     pub(crate) is_alone: bool,
-    /// `host:port` where others reach it, or the [local address](api::connect::local_address) of
+    /// `host:port` where others reach it, or the [local address](api::connect::is_local) of
     /// a closed cluster.
     pub(crate) advertise: String,
     /// Whether the daemon has chosen that address itself. It may then replace it by a public one.

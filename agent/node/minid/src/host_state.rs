@@ -178,15 +178,24 @@ pub(crate) async fn keep_manager_address(daemon: Daemon, member: Member) {
 
 /// Tells the managers' group the address of this node's manager, if it has another one.
 pub(crate) async fn announce_address(member: &Member) -> Result<(), Status> {
-    let Some(status) = member.manager().map(|manager| manager.status()) else {
+    let Some(manager) = member.manager() else {
         return Ok(());
     };
+    let status = manager.status();
     let address = member.state().advertise;
     let mut members = status.members.iter();
     let own = members.find(|member| member.id == status.id && member.voter);
-    if own.is_none_or(|own| own.member.address == address) {
+    let Some(own) = own.filter(|own| own.member.address != address) else {
         return Ok(());
+    };
+
+    if api::connect::is_local(&own.member.address)
+        && let Ok(opened) = address.parse()
+    {
+        return server::move_only_manager(&manager, opened).await;
     }
+    // The manager may have to restart meanwhile, and can't while its log is in use.
+    drop(manager);
 
     let request = JoinGroupRequest {
         raft_id: status.id,

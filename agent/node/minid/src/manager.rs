@@ -1,6 +1,7 @@
 //! Starting and stopping the manager of a node, and forcing a new cluster.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use identity::UnlockKey;
@@ -13,7 +14,7 @@ use crate::description::hostname;
 use crate::error::{Error, Result};
 use crate::files::NodeState;
 use crate::member::Member;
-use crate::{images, renewal, work};
+use crate::{addresses, images, renewal, work};
 
 impl Daemon {
     /// Starts the manager of a node that is in the Raft group.
@@ -24,11 +25,11 @@ impl Daemon {
             .await
             .map_err(|error| error.with_way_back(&state))?;
 
-        let listening = match api::connect::local_socket(&state.listen) {
-            Some(socket) => {
-                Listening::locally(&socket).map_err(Error::io("listen on", &state.listen))?
-            }
-            None => listen_unless_cloned(member, &state, raft_id).await?,
+        let listening = if state.is_closed() {
+            let socket = Path::new(&state.listen);
+            Listening::locally(socket).map_err(Error::io("listen on", &state.listen))?
+        } else {
+            listen_unless_cloned(member, &state, raft_id).await?
         };
 
         let mut spec = model::ClusterSpec::standard();
@@ -76,6 +77,8 @@ impl Daemon {
     pub(crate) async fn stop_manager(&self, member: &Member) {
         if let Some(manager) = member.take_manager() {
             manager.stop().await;
+            // An open cluster has no such file, and a closed one replaces it at its next start.
+            let _ = std::fs::remove_file(addresses::local_socket(self.options()));
         }
     }
 
@@ -147,8 +150,10 @@ async fn keep_settings(member: Member, manager: Manager) {
         let view = manager.replica().view();
         if let Some(cluster) = view.cluster() {
             let key = Some(cluster.unlock_key.as_str()).filter(|key| !key.is_empty());
+            // Until it has a leader, a manager may have only a snapshot from when it was alone.
             let mut nodes = view.nodes().iter();
-            let is_alone = nodes.all(|node| node.id == manager.node_id());
+            let is_alone = nodes.all(|node| node.id == manager.node_id())
+                && manager.status().members.len() <= 1;
             let kept = key
                 .map(str::parse::<UnlockKey>)
                 .transpose()

@@ -87,10 +87,12 @@ pub(crate) fn restore(args: &Args, invocation: &Invocation) -> Outcome {
             "\nDeploy keys have the addresses of the old managers. If those have changed, set MINI_HOST=tcp://{address} beside MINI_KEY.\n"
         ))?;
     }
-    if is_open && old_nodes == Requested::Keep {
+
+    let awaits_nodes = is_open && old_nodes == Requested::Keep;
+    if awaits_nodes {
         print_error(OLD_TASKS_WARNING);
     }
-    let code = if old_nodes == Requested::Keep || args.detach {
+    let code = if awaits_nodes || args.detach {
         0
     } else {
         recovery::follow(&client)?

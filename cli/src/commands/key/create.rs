@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::v1::CreateKeyRequest;
+use api::v1::{CreateKeyRequest, RemoveKeyRequest};
 use client::Client;
 use console::warn;
 use identity::{Credential, DeployCredential, IdentityError, NodeKey, TrustBundle};
@@ -66,8 +66,21 @@ pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
     }
 
     let client = single::ensure(invocation)?;
-    single::open(&client, None, invocation)?;
-    let (credential, missing) = issue(&client, key, args.expires.0)?;
+    let name = key.name.clone();
+    let (mut credential, missing) = issue(&client, key, args.expires.0)?;
+
+    // The port opens only for a key that the manager has accepted.
+    if credential
+        .managers
+        .iter()
+        .any(|one| api::connect::is_local(one))
+    {
+        if let Err(failure) = single::open(&client, None, invocation) {
+            client.remove_key(RemoveKeyRequest { name })?;
+            return Err(failure);
+        }
+        credential.managers = vec![client.host()?.advertise_address];
+    }
 
     if !missing.is_empty() && !args.read_only {
         warn(&format!(

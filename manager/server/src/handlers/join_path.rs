@@ -99,12 +99,22 @@ pub(super) async fn learn_own_address(
         ));
     }
 
-    let address = public.to_string();
+    move_only_manager(manager, public).await
+}
+
+/// Stores another address for the only manager of a cluster and for its node. Nobody calls it
+/// there first: no other manager depends on it, and not every NAT lets a host reach its own public
+/// address.
+///
+/// # Errors
+/// If the manager doesn't lead, or can't write its log.
+pub async fn move_only_manager(manager: &Manager, to: SocketAddr) -> Result<(), Status> {
+    let address = to.to_string();
     let moved = |view: &View| {
         let known = view.nodes().get(manager.node_id());
         let changes = known.map(|known| {
             let mut node = Node::clone(known);
-            node.status.address = public.ip().to_string();
+            node.status.address = to.ip().to_string();
             node.member = Some(ManagerMember {
                 raft_id: manager.raft_id(),
                 address: address.clone(),
@@ -117,9 +127,11 @@ pub(super) async fn learn_own_address(
         node_id: manager.node_id().to_owned(),
         address: address.clone(),
     };
+
+    // The group comes last, because its old address is what makes a daemon try again.
+    manager.change("", moved).await?;
     let moving = manager.consensus().move_member(manager.raft_id(), member);
-    moving.await.map_err(failure::membership)?;
-    manager.change("", moved).await.map(drop)
+    moving.await.map_err(failure::membership)
 }
 
 /// Finds out whether the address that a joiner has dialled belongs to this manager.

@@ -19,7 +19,7 @@ pub mod fuzz;
 mod group;
 mod image_distribution;
 mod images;
-mod join_path;
+pub(crate) mod join_path;
 mod keys;
 mod lifecycle;
 mod membership;

@@ -10,7 +10,6 @@ use model::{
     Availability, Certificate, Cluster, ClusterSpec, JoinTokens, ManagerMember, Node, NodeRole,
     NodeSpec, NodeState as Seen, NodeStatus,
 };
-use server::Manager;
 use store::Change;
 use tonic::Status;
 
@@ -36,7 +35,7 @@ impl Host {
     /// Creates a closed cluster. Returns `None` if this host belongs to a cluster already.
     pub(super) async fn ensure_cluster(&self) -> Result<Option<InitReply>, Status> {
         // A cluster that another request is creating counts only when that is done.
-        if self.0.manager().is_ok_and(|manager| is_founded(&manager)) {
+        if matches!(self.0.phase(), Phase::Member(member) if !member.state().is_founding) {
             return Ok(None);
         }
         let _changing = self.0.lock().await;
@@ -71,7 +70,7 @@ impl Host {
         let (mut node, credential) = self.first_node(&founded.cluster, new_id(), availability)?;
         server::check_pools(&founded.cluster.spec, [&node].into_iter())?;
 
-        let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(&node.id));
+        let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(self.0.options()));
         let raft_id = new_raft_id();
         node.member = Some(ManagerMember {
             raft_id,
@@ -79,6 +78,7 @@ impl Host {
         });
         let mut state = NodeState {
             raft_id: Some(raft_id),
+            is_founding: true,
             is_alone: true,
             issuer: founded.fingerprint.clone(),
             heartbeat_ms: founded.cluster.spec.heartbeat_ms,
@@ -101,7 +101,12 @@ impl Host {
         let manager = member
             .manager()
             .ok_or_else(|| Status::internal("the manager did not start"))?;
-        if let Err(status) = manager.found(objects).await {
+        let stored = manager.found(objects).await.and_then(|_| {
+            member
+                .change_state(|state| state.is_founding = false)
+                .map_err(Status::internal)
+        });
+        if let Err(status) = stored {
             self.0.reset().await.map_err(Status::internal)?;
             return Err(status);
         }
@@ -204,10 +209,6 @@ impl Host {
         };
         Ok((node, credential))
     }
-}
-
-fn is_founded(manager: &Manager) -> bool {
-    manager.replica().view().cluster().is_some()
 }
 
 /// A cluster that is being created.

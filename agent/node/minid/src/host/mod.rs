@@ -187,6 +187,8 @@ impl Service for HostService {
 
     async fn has_stack(&self, request: Request<HasStackRequest>) -> RpcResult<HasStackReply> {
         let Phase::Member(member) = self.host.0.phase() else {
+            // Its error says why.
+            self.host.0.manager()?;
             return Err(Status::failed_precondition(
                 "this node is not connected to its cluster",
             ));
@@ -314,6 +316,13 @@ impl Host {
     fn must_be_inactive(&self) -> Result<(), Status> {
         let of = match self.0.phase() {
             Phase::Inactive => return Ok(()),
+            Phase::Member(member) if member.state().is_alone => {
+                return Err(Status::failed_precondition(format!(
+                    "this node already belongs to the cluster {}, as its only node: leave it first with `minictl cluster leave`; \
+                     or, to keep everything and only change its address, run `minictl cluster init --force-new-cluster --advertise-addr ADDRESS`",
+                    member.peer().cluster_id
+                )));
+            }
             Phase::Member(member) => format!("the cluster {}", member.peer().cluster_id),
             Phase::Locked(_) | Phase::Failed(_) => "a cluster".to_owned(),
         };

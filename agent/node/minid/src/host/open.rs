@@ -14,7 +14,7 @@ use crate::daemon::Phase;
 use crate::host_state;
 use crate::member::Member;
 
-/// How long the manager and its node may take to store their new address.
+/// How long the manager may take to store its new address.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -66,7 +66,7 @@ impl Host {
         let Err(status) = self.restart_at(member, &addresses).await else {
             return Ok(());
         };
-        let closed = ManagerAddresses::closed(&member.peer().node_id);
+        let closed = ManagerAddresses::closed(self.0.options());
         self.restart_at(member, &closed).await?;
         Err(status)
     }
@@ -107,13 +107,8 @@ impl Host {
 /// Returns whether the cluster still has an address of this node that only its own host can reach.
 fn has_local_address(member: &Member) -> bool {
     member.manager().is_some_and(|manager| {
-        let view = manager.replica().view();
-        let own = view.nodes().get(manager.node_id());
-        let of_managers = server::manager_addresses(&manager.status());
-
-        of_managers.iter().any(|one| api::connect::is_local(one))
-            || (member.state().is_alone
-                && own.is_some_and(|own| own.status.address != host_state::address(member)))
+        let addresses = server::manager_addresses(&manager.status());
+        addresses.iter().any(|one| api::connect::is_local(one))
     })
 }
 

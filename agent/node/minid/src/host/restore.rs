@@ -162,7 +162,7 @@ impl Host {
             .cloned()
             .ok_or_else(|| Status::invalid_argument("the backup contains no cluster"))?;
         let (node, credential) = self.first_node(&cluster, node_id, request.availability)?;
-        let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(&node.id));
+        let addresses = addresses.unwrap_or_else(|| ManagerAddresses::closed(self.0.options()));
         let is_alone = restored.nodes().iter().all(|other| other.id == node.id);
         let raft_id = new_raft_id();
         let founder = BootstrapManager {
