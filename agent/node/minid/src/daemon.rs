@@ -107,6 +107,10 @@ impl Daemon {
                 format!("this manager stopped and is being restarted: {}", member.manager_error()),
             )),
             Phase::Member(member) => member.manager().ok_or_else(|| {
+                if member.state().is_alone {
+                    // Its cluster is being opened.
+                    return api::refusal::not_yet("this manager is restarting");
+                }
                 let managers = member.state().managers.join(", ");
                 Status::failed_precondition(format!(
                     "this node is a worker and can't show or change the cluster: run the command on a manager ({managers}), or promote this node there"

@@ -33,6 +33,10 @@ const NOT_IN_WORKLOADS: &[(&str, &str)] = &[
         "Host.Init Host.Unlock Host.Restore Host.ListRepository",
     ),
     (
+        "they only change a single server, which has no elections; tests/e2e/cluster/single.rs sends them",
+        "Host.EnsureCluster Host.OpenCluster",
+    ),
+    (
         "they never leave their host",
         "Host.CreateUiToken Host.RevokeUiTokens",
     ),
