@@ -107,7 +107,9 @@ services:
   store: {{image: '{BUSYBOX}', init: true, command: sleep 99999, volumes: ['data:/data']}}
 volumes: {{data: }}"
     );
-    let path = cluster.host().write_file(format!("app{number}.yaml"), file);
+    let path = cluster
+        .host()
+        .write_file(&format!("app{number}.yaml"), file);
     path.display().to_string()
 }
 

@@ -1,4 +1,4 @@
-//! What the ingress does for a task that is about to stop. See [`model::stop`] for the whole rule.
+//! What the ingress does for a task that is about to stop. [`safeguards::stop`] has the whole rule.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
