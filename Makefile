@@ -92,10 +92,9 @@ demo-packages: build-packages
 	@tests/setup/packages 'the demo' $(DEMO_PACKAGES)
 
 test-packages: build-packages
-	@reason=$$(tests/setup/needs privileges) || { echo "These tests can't run, because $$reason"; exit 1; }
+	@reason=$$(tests/setup/needs privileges nodejs) || { echo "These tests can't run, because $$reason"; exit 1; }
 	@tests/setup/packages 'the tests' $(TEST_PACKAGES) python3 php-cli ruby ruby-webrick gunicorn python3-grpcio \
 	    python3-seccomp tmux bind9-dnsutils
-	@command -v node >/dev/null || tests/setup/packages 'the tests' nodejs
 
 # What the tests beyond `make test` share. The few that need more get it when they first run, except those of the
 # ingress, which have no network.
@@ -260,7 +259,7 @@ servers: $(if $(MINI_BIN_DIR),,test-programs) test-packages
 	    MINI_DEB='$(MINI_DEB)' RESULTS=$(RESULTS)/servers tests/servers/run $(CASES)
 
 clients: test-programs
-	@command -v npm >/dev/null || tests/setup/packages 'the clients' nodejs npm
+	@tests/setup/needs nodejs
 	@tests/setup/packages 'the clients' $(TEST_PACKAGES) python3-venv tmux
 	$(CARGO) build --manifest-path tests/compat/clients/files/bollard/Cargo.toml --target-dir $(TARGET_DIR)/clients
 	@$(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' ENGINE='$(ENGINE)' RANDOM_SECONDS='$(SECONDS)' \

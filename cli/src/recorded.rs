@@ -6,7 +6,7 @@ use api::v1::HistoryQuery;
 use client::Client;
 use console::warn;
 use engine::Engine;
-use jiff::{SignedDuration, Timestamp, Zoned};
+use jiff::{SignedDuration, Timestamp, ZonedDateTime};
 use telemetry::{Query, Reply};
 
 use crate::failure::Failure;
@@ -74,7 +74,7 @@ pub(crate) fn time_range(
     default: SignedDuration,
     kept: SignedDuration,
 ) -> Result<Range<Timestamp>, Failure> {
-    let now = Zoned::now();
+    let now = ZonedDateTime::now();
     let parse = |text: Option<&str>| text.map(|text| parse_moment(text, &now)).transpose();
     let end = parse(until)?.unwrap_or(Timestamp::MAX).min(now.timestamp());
     if end < now.timestamp() - kept {

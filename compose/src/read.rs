@@ -31,8 +31,9 @@ pub(crate) fn read(text: &str, file: FileId) -> Result<Vec<Node>> {
     let mut documents = Vec::new();
     while let Some((event, span)) = reader.next()? {
         match event {
-            Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
-            Event::StreamEnd => break,
+            Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {
+            }
+            Event::StreamEnd { .. } => break,
             event => documents.push(reader.node(event, span, 0)?.node),
         }
     }
@@ -133,21 +134,27 @@ impl<'text> Reader<'text> {
             return Err(too_deep(at));
         }
         let (built, anchor) = match event {
-            Event::Alias(id) => return self.alias(id, at, depth),
-            Event::Scalar(text, style, anchor, tag) => {
-                let plain = style == ScalarStyle::Plain;
+            Event::Alias { anchor_id, .. } => return self.alias(anchor_id, at, depth),
+            Event::Scalar {
+                value,
+                style,
+                anchor_id,
+                tag,
+                ..
+            } => {
+                let plain = matches!(style, ScalarStyle::Plain { .. });
                 (
-                    scalar(text.into_owned(), plain, tag.as_deref(), at)?,
-                    anchor,
+                    scalar(value.into_owned(), plain, tag.as_deref(), at)?,
+                    anchor_id,
                 )
             }
-            Event::SequenceStart(_, anchor, tag) => {
+            Event::SequenceStart { anchor_id, tag, .. } => {
                 let built = self.list(at, depth)?;
-                (marked(built, tag.as_deref())?, anchor)
+                (marked(built, tag.as_deref())?, anchor_id)
             }
-            Event::MappingStart(_, anchor, tag) => {
+            Event::MappingStart { anchor_id, tag, .. } => {
                 let built = self.map(at, depth)?;
-                (marked(built, tag.as_deref())?, anchor)
+                (marked(built, tag.as_deref())?, anchor_id)
             }
             _ => {
                 let why = "not valid YAML: the file ends within a value";
@@ -198,7 +205,7 @@ impl<'text> Reader<'text> {
         let mut size = Size { nodes: 1, bytes: 0 };
         let mut height = 0;
         while let Some((event, span)) = self.next()? {
-            if event == Event::SequenceEnd {
+            if matches!(event, Event::SequenceEnd { .. }) {
                 break;
             }
             let item = self.node(event, span, depth + 1)?;
@@ -220,7 +227,7 @@ impl<'text> Reader<'text> {
         let mut size = Size { nodes: 1, bytes: 0 };
         let mut height = 0;
         while let Some((event, span)) = self.next()? {
-            if event == Event::MappingEnd {
+            if matches!(event, Event::MappingEnd { .. }) {
                 break;
             }
             let key = self.node(event, span, depth + 1)?;

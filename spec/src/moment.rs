@@ -1,6 +1,8 @@
 //! Times as people type them in filters.
 
-use jiff::{Timestamp, Zoned};
+use std::time::SystemTime;
+
+use jiff::{Timestamp, ZonedDateTime};
 
 use crate::duration::Span;
 
@@ -16,7 +18,7 @@ crate::into_message!(InvalidTime);
 /// Parses a time relative to `now`: RFC 3339 (`2026-01-02T03:04:05Z`), a date, a date and time
 /// (in the time zone of `now`, as in Docker), seconds since 1970 (`1767323045.5`), an age
 /// (`10m`, `1h30m`, `2d`), or the last time that the clock showed (`03:00`).
-pub fn parse_moment(text: &str, now: &Zoned) -> Result<Timestamp, InvalidTime> {
+pub fn parse_moment(text: &str, now: &ZonedDateTime) -> Result<Timestamp, InvalidTime> {
     let age = || {
         let Span(age) = text.parse().ok()?;
         now.timestamp().checked_sub(age).ok()
@@ -53,13 +55,18 @@ fn unix_seconds(text: &str) -> Option<Timestamp> {
     Timestamp::new(whole.parse().ok()?, nanos).ok()
 }
 
+/// Returns a time in the form that the times of files have.
+pub fn system_time(time: Timestamp) -> SystemTime {
+    SystemTime::try_from(time).expect("Linux counts seconds in 64 bits, which hold every timestamp")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn moments_are_read() {
-        let now: Zoned = "2026-01-02T12:04:05+09:00[+09:00]".parse().unwrap();
+        let now: ZonedDateTime = "2026-01-02T12:04:05+09:00[+09:00]".parse().unwrap();
         let check = |text: &str, expected: Option<&str>| {
             let read = parse_moment(text, &now).ok();
             let expected: Option<Timestamp> = expected.map(|text| text.parse().unwrap());

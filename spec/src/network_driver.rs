@@ -114,7 +114,7 @@ impl DriverOptions {
             (Driver::Bridge, "bridge.enable_ip_masquerade") => self.no_masquerade = is_off()?,
             (Driver::Bridge, "bridge.host_binding_ipv4") => {
                 // As in Docker, 0.0.0.0 is the default, which includes IPv6.
-                self.host_binding = Some(address(value)?).filter(|_| value != "0.0.0.0");
+                self.host_binding = (value != "0.0.0.0").then_some(address(value)?);
             }
             (_, "parent") if driver.is_direct() => self.parent = Some(interface_name(value)?),
             (Driver::Macvlan, "macvlan_mode") | (Driver::Ipvlan, "ipvlan_flag") => {

@@ -6,7 +6,7 @@ pub(crate) mod outcome;
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use safeguards::backup::{BackupSelector, LATEST, SafetyOverride};
 use spec::Timestamp;
 
@@ -60,7 +60,8 @@ fn instant(text: &str) -> Result<Timestamp, Failure> {
     match text {
         "latest" => Ok(LATEST),
         _ => {
-            let second = Timestamp::from_secs(parse_moment(text, &Zoned::now())?.as_second());
+            let second =
+                Timestamp::from_secs(parse_moment(text, &ZonedDateTime::now())?.as_second());
             Ok(second + Duration::from_millis(999))
         }
     }

@@ -186,7 +186,7 @@ impl Volumes {
                     "a path of the node stays on that node; use a relative path or a volume",
                 ));
             }
-            directory.replication = Some(policy).filter(|_| !view.on_host());
+            directory.replication = (!view.on_host()).then_some(policy);
         }
         let last = Path::new(&mount.source).file_name().unwrap_or_default();
         let mut key = last.to_string_lossy().into_owned();

@@ -77,8 +77,9 @@ impl FromStr for Digest {
             return Err(fail("it must have 64 hexadecimal digits after sha256:"));
         }
         let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(digits.as_bytes().chunks_exact(2)) {
-            let (Some(high), Some(low)) = (digit(pair[0]), digit(pair[1])) else {
+        let (pairs, _) = digits.as_bytes().as_chunks();
+        for (byte, &[high, low]) in bytes.iter_mut().zip(pairs) {
+            let (Some(high), Some(low)) = (digit(high), digit(low)) else {
                 return Err(fail("its digits must be 0-9 and a-f"));
             };
             *byte = high << 4 | low;

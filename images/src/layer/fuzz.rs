@@ -55,7 +55,8 @@ pub fn layer(data: &[u8], directory: &Path) -> bool {
 /// Corrects the checksums of all headers. Otherwise most inputs would be refused at once.
 fn with_checksums(data: &[u8]) -> Vec<u8> {
     let mut archive = data.to_vec();
-    for block in archive.chunks_exact_mut(512) {
+    let (blocks, _) = archive.as_chunks_mut::<512>();
+    for block in blocks {
         if block[257..].starts_with(b"ustar") {
             let mut header = Header::from_byte_slice(block).clone();
             header.set_cksum();

@@ -21,7 +21,7 @@ const DETAIL_LIMIT: u64 = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct Failure {
     /// The error to return after the last attempt.
-    pub(crate) error: Error,
+    pub(crate) error: Box<Error>,
     /// How to retry; `None` if that is useless.
     pub(crate) class: Option<RetryClass>,
     /// There was no response at all, so the protocol may be wrong.
@@ -45,7 +45,7 @@ impl Failure {
     /// A failure that is not retried.
     pub(crate) fn fatal(error: Error) -> Failure {
         Failure {
-            error,
+            error: Box::new(error),
             class: None,
             not_connected: false,
         }
@@ -63,7 +63,7 @@ impl Failure {
             .class
             .and_then(|class| retry::wait(class, attempts_made, attempts, retry::jitter()));
         let Some(wait) = wait else {
-            return Err(self.error);
+            return Err(*self.error);
         };
         notify(attempts_made + 1, wait, &self.why());
         tokio::time::sleep(wait).await;
@@ -72,7 +72,7 @@ impl Failure {
 
     /// A short reason, for progress.
     fn why(&self) -> String {
-        match &self.error {
+        match &*self.error {
             Error::Unreachable { detail, .. }
             | Error::UnexpectedAnswer { detail, .. }
             | Error::Unauthorized { detail, .. }
@@ -108,13 +108,13 @@ pub(super) fn from_transport_error(
     context: &ErrorContext,
 ) -> Failure {
     let unreachable = |detail: String, advice: String, class, not_connected| Failure {
-        error: Error::Unreachable {
+        error: Box::new(Error::Unreachable {
             operation: context.operation.clone(),
             preposition: context.preposition,
             registry: registry.to_owned(),
             detail,
             advice,
-        },
+        }),
         class,
         not_connected,
     };
@@ -221,7 +221,7 @@ pub(super) async fn from_response(
             detail,
         }),
         429 => Failure {
-            error: Error::RateLimited {
+            error: Box::new(Error::RateLimited {
                 registry,
                 detail,
                 advice: match retry_after {
@@ -231,16 +231,16 @@ pub(super) async fn from_response(
                     ),
                     None => "try again later, or log in for a higher limit".to_owned(),
                 },
-            },
+            }),
             class: Some(RetryClass::Busy(retry_after)),
             not_connected: false,
         },
         other => Failure {
-            error: Error::UnexpectedAnswer {
+            error: Box::new(Error::UnexpectedAnswer {
                 operation: context.operation.clone(),
                 registry,
                 detail,
-            },
+            }),
             class: retry::is_transient(other).then_some(RetryClass::Busy(retry_after)),
             not_connected: false,
         },

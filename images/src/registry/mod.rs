@@ -103,7 +103,7 @@ pub(crate) async fn check(
     let endpoint = endpoint::of_registry(registry, options);
     let session = Session::new(endpoint, credentials.clone(), Scope::Any);
     let answer = session.send(&Transport::new(options), &request).await;
-    answer.map(drop).map_err(|failure| match failure.error {
+    answer.map(drop).map_err(|failure| match *failure.error {
         Error::Unauthorized {
             registry, detail, ..
         } => Error::Login { registry, detail },
@@ -421,13 +421,13 @@ impl BlobStream<'_> {
     /// The error for a response that ended early.
     pub(crate) fn ended_early(&self, have: u64, size: u64) -> Failure {
         Failure {
-            error: Error::Unreachable {
+            error: Box::new(Error::Unreachable {
                 operation: self.context.operation.clone(),
                 preposition: self.context.preposition,
                 registry: self.host.clone(),
                 detail: format!("the response ended after {have} of {size} bytes"),
                 advice: "the registry or a proxy in between is faulty".to_owned(),
-            },
+            }),
             class: Some(RetryClass::Broken),
             not_connected: false,
         }

@@ -192,12 +192,12 @@ impl Session {
     /// registry may have kept a part of it.
     fn refused_upload(&self, context: &ErrorContext) -> Failure {
         Failure {
-            error: Error::Unauthorized {
+            error: Box::new(Error::Unauthorized {
                 object: context.object.clone(),
                 registry: self.endpoint.host.clone(),
                 detail: "401 Unauthorized during the upload".to_owned(),
                 advice: self.advice(),
-            },
+            }),
             class: Some(RetryClass::Broken),
             not_connected: false,
         }

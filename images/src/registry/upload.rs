@@ -187,10 +187,7 @@ impl Uploader {
             Ok(response) => Ok(response.status() == StatusCode::OK),
             // A response to HEAD has no message. The upload either works, or is refused with a
             // reason.
-            Err(Failure {
-                error: Error::Unauthorized { .. },
-                ..
-            }) => Ok(false),
+            Err(failure) if matches!(*failure.error, Error::Unauthorized { .. }) => Ok(false),
             Err(failure) => Err(failure),
         }
     }
@@ -347,14 +344,14 @@ fn without_content(
 /// Whether the registry gave no answer about the upload, so that it may still have it.
 fn is_out_of_reach(failure: &Failure) -> bool {
     matches!(
-        failure.error,
+        *failure.error,
         Error::Unreachable { .. } | Error::RateLimited { .. }
     )
 }
 
 /// A registry that was restarted has forgotten its uploads. Another attempt starts a new one.
 fn retry_lost_upload(mut failure: Failure) -> Failure {
-    if matches!(failure.error, Error::NotFound { .. }) {
+    if matches!(*failure.error, Error::NotFound { .. }) {
         failure.class = Some(RetryClass::Broken);
     }
     failure

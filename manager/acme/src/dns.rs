@@ -1,6 +1,7 @@
 //! The TXT records of DNS-01 challenges, set by dynamic updates (RFC 2136) or by a hook.
 
 use std::io;
+use std::iter;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 use std::time::Duration;
@@ -118,7 +119,8 @@ async fn update(
     let zone = apex
         .ok_or_else(|| io::Error::other(format!("it has no zone for {name}")))?
         .name;
-    let text = RData::TXT(TXT::new(vec![record.value.clone()]));
+    let text = TXT::try_new(iter::once(record.value.as_bytes())).map_err(io::Error::other)?;
+    let text = RData::TXT(text);
     let set = RecordSet::from(Record::from_rdata(name.clone(), TTL_SECONDS, text.clone()));
     let mut message = match action {
         Action::Present => update_message::append(set, zone, false, false),

@@ -23,7 +23,7 @@ fn tls(error: impl std::fmt::Display) -> IdentityError {
 
 /// The cryptography provider of all TLS connections.
 pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(trust::provider())
 }
 
 /// The server name that clients expect in a manager's certificate. Workers have another one.

@@ -14,12 +14,14 @@ pub enum DecodeError {
     OtherFormat,
     /// They are malformed.
     #[error("the history is malformed: {0}")]
-    Malformed(postcard::Error),
+    Malformed(postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>),
 }
 
 /// Encodes a query, an answer or a record.
 pub fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, vec![FORMAT]).expect("all our sequences have a known length")
+    let mut bytes = vec![FORMAT];
+    postcard::to_extend(value, &mut bytes).expect("all our sequences have a known length");
+    bytes
 }
 
 /// Decodes the result of [`encode`].

@@ -112,9 +112,7 @@ impl Clients {
 
     /// Accepts a client if one is waiting.
     pub(super) fn accept(&mut self, listener: BorrowedFd<'_>) {
-        if let Ok(fd) = accept4(listener.as_raw_fd(), SockFlag::SOCK_CLOEXEC)
-            && let Some(socket) = descriptors::inherited(fd)
-        {
+        if let Ok(socket) = accept4(listener, SockFlag::SOCK_CLOEXEC) {
             self.all.push(Client::new(socket, false));
         }
     }

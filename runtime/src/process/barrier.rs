@@ -5,7 +5,7 @@
 //! otherwise it returns the error. When the socket's file is removed, nobody can start the
 //! container any more, and init exits.
 
-use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -101,13 +101,11 @@ impl Listener {
 
     /// Accepts a connection; `None` if the caller only checks that somebody listens.
     fn accept_start(&self) -> Result<Option<Channel>> {
-        let fd = match accept4(self.socket.as_raw_fd(), SockFlag::SOCK_CLOEXEC) {
-            Ok(fd) => fd,
+        let socket = match accept4(&self.socket, SockFlag::SOCK_CLOEXEC) {
+            Ok(socket) => socket,
             Err(Errno::EINTR | Errno::ECONNABORTED) => return Ok(None),
             Err(errno) => return Err(Error::sys("accept at", NAME)(errno)),
         };
-        // SAFETY: accept4 has just created it, and nobody else owns it.
-        let socket = unsafe { OwnedFd::from_raw_fd(fd) };
         // A silent connection must not block others.
         setsockopt(&socket, sockopt::ReceiveTimeout, &TimeVal::seconds(1))
             .map_err(Error::sys("configure", NAME))?;

@@ -21,6 +21,15 @@ use rustls::{
     SignatureScheme,
 };
 
+/// Returns the cryptography of all our TLS clients and servers.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange: see docs/design/decisions.md"
+)]
+pub fn provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// The certificates that a client trusts.
 #[derive(Debug)]
 pub enum TrustStore {
@@ -37,7 +46,7 @@ pub enum TrustStore {
 impl TrustStore {
     /// Begins the configuration of a TLS client, which lacks only its own certificate.
     pub fn tls_client(self) -> ConfigBuilder<ClientConfig, WantsClientCert> {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = crate::provider();
         let verifier = Verifier::new(self, provider.signature_verification_algorithms);
         ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
@@ -203,7 +212,7 @@ mod tests {
     fn a_trusted_certificate_counts_for_its_names_until_it_expires() {
         let check =
             |shown: &CertificateDer<'static>, trusted: &CertificateDer<'static>, name: &str| {
-                let provider = rustls::crypto::ring::default_provider();
+                let provider = crate::provider();
                 let trusted = TrustStore::Only(vec![trusted.clone()]);
                 let verifier = Verifier::new(trusted, provider.signature_verification_algorithms);
                 let name = ServerName::try_from(name).unwrap();

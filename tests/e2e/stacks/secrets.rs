@@ -52,7 +52,8 @@ fn holding(directory: &Path, words: &[&str], found: &mut Vec<String>) {
 fn spelled(words: &[&str]) -> Vec<String> {
     let base64 = |word: &str| {
         let letters = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-        let groups = word.as_bytes().chunks_exact(3).map(|group| {
+        let (groups, _) = word.as_bytes().as_chunks::<3>();
+        let groups = groups.iter().map(|group| {
             let bits = group
                 .iter()
                 .fold(0_usize, |bits, byte| bits << 8 | usize::from(*byte));

@@ -225,7 +225,7 @@ fn endless_streams_end_cleanly(shop: &Shop) {
     let keys = format!("{SITE}, {VOLUME}, x-drain-timeout: 1h");
     shop.up(1, &keys);
     shop.serves(1);
-    let node = set_up("conda nodejs 24.16.0");
+    let node = set_up("conda nodejs 26.10.0");
     let socket = shop.spawn(&format!(
         "{node}/bin/node -e 'const socket = new WebSocket(\"{URL}\");
          socket.onopen = () => console.log(\"open\");

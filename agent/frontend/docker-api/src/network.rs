@@ -4,7 +4,7 @@ use bollard_stubs::models::{NetworkCreateRequest, NetworkDisconnectRequest};
 use engine::docker::network::{FILTERS, describe, describe_predefined, of_host, retain};
 use engine::{NetworkSpec, PruneCondition, PruneSpec, predefined};
 use http::{Method, StatusCode};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use serde_json::{Value, json};
 use spec::subnet::SubnetKeys;
 
@@ -182,7 +182,7 @@ async fn prune(call: Call) -> Result<Response> {
     let filters = call.query.filters(&["until", "label", "label!"])?;
     let spec = PruneSpec {
         networks: true,
-        conditions: PruneCondition::parse_all(&filters, &Zoned::now())?,
+        conditions: PruneCondition::parse_all(&filters, &ZonedDateTime::now())?,
         ..PruneSpec::default()
     };
     let report = call

@@ -65,7 +65,7 @@ impl TlsListener {
         roots.add_parsable_certificates(certificates(authority)?);
         let key = PrivateKeyDer::from_pem_file(key)
             .map_err(|error| format!("read the key {}: {error}", key.display()))?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(trust::provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?

@@ -3,7 +3,7 @@
 use engine::docker::volume::{FILTERS, describe, matching};
 use engine::{PruneCondition, PruneSpec};
 use http::Method;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use serde_json::json;
 use spec::filter::switch;
 use spec::volume::{VolumeOptions, VolumeSpec};
@@ -71,7 +71,7 @@ async fn prune(call: Call) -> Result<Response> {
         volumes: true,
         // Older clients have told their users that named volumes are removed too.
         all_volumes: switch(&filters, "all")?.unwrap_or(call.version < ApiVersion(42)),
-        conditions: PruneCondition::parse_all(&filters, &Zoned::now())?,
+        conditions: PruneCondition::parse_all(&filters, &ZonedDateTime::now())?,
         ..PruneSpec::default()
     };
     let report = call

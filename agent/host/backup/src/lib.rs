@@ -37,6 +37,7 @@ mod source;
 mod storage;
 mod survey;
 mod tags;
+mod time;
 mod warnings;
 mod writer;
 

@@ -1,15 +1,14 @@
 //! Makes a backup, reads it back, and deletes those that have expired.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use rustic_core::jiff::Timestamp;
-use rustic_core::jiff::tz::TimeZone;
 use rustic_core::repofile::SnapshotFile;
 use rustic_core::{BackupOptions, PruneOptions, SnapshotOptions};
 use safeguards::backup::{
     Backup, Report, RepositoryRequest, SafetyOverride, SaveRequest, expired, permit, shrunk_from,
 };
+use spec::Timestamp;
 use sys::files::if_there;
 
 use crate::error::{Error, Result};
@@ -19,7 +18,7 @@ use crate::repair::{repair_backups, repair_files};
 use crate::repository::{Listing, NEEDS_REPAIR, Place, Repository};
 use crate::source::{DATA, Source};
 use crate::survey::{Completeness, Survey};
-use crate::{tags, warnings, writer};
+use crate::{tags, time, warnings, writer};
 
 /// How long a job waits for a lock that it can't do without.
 pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -134,7 +133,7 @@ fn upload(
         &mounts(request),
         request.provenance.as_ref(),
     );
-    snapshot.time = Timestamp::from(request.taken_at).to_zoned(TimeZone::UTC);
+    snapshot.time = time::to_rustic(request.taken_at);
     let mut options = BackupOptions::default();
     // A file that is written through a mapping can change and keep its times.
     options.parent_opts.force = true;
@@ -184,7 +183,7 @@ fn expire(
     // The new backup, which always stays, is the last one that was read back.
     let drilled = job.repository.history.drilled.as_ref();
     let proven: Vec<&str> = drilled.iter().map(|proof| &*proof.backup_id).collect();
-    let now = Timestamp::now().into();
+    let now = Timestamp::from(SystemTime::now());
     let old = expired(&own, job.repository.destination.keep, &proven, full, now);
     if old.is_empty() {
         return Ok(());

@@ -8,6 +8,8 @@ use safeguards::backup::Backup;
 use safeguards::provenance::Provenance;
 use spec::Timestamp;
 
+use crate::time;
+
 const VOLUME: &str = "volume:";
 const NUMBER: &str = "number:";
 const MOUNT: &str = "mount:";
@@ -67,7 +69,7 @@ pub(crate) fn describe(snapshot: &SnapshotFile) -> Backup {
         number: values(NUMBER)
             .find_map(|text| text.parse().ok())
             .unwrap_or(0),
-        taken_at: snapshot.time.timestamp().into(),
+        taken_at: time::from_rustic(&snapshot.time),
         owner_id: values(VOLUME).next().unwrap_or_default().to_owned(),
         host: snapshot.hostname.clone(),
         bytes: summary.map_or(0, |summary| summary.total_bytes_processed),

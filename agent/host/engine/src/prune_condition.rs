@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use images::Image;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use spec::filter::{Filter, has_label};
 use spec::moment::parse_moment;
 
@@ -26,7 +26,7 @@ impl PruneCondition {
     ///
     /// # Errors
     /// A filter is in doubt. A label without a key usually comes from a variable that is not set.
-    pub fn parse_all(filters: &[Filter], now: &Zoned) -> Result<Vec<Self>> {
+    pub fn parse_all(filters: &[Filter], now: &ZonedDateTime) -> Result<Vec<Self>> {
         let until = spec::filter::only(filters, &["until"])?
             .map(|text| parse_moment(text, now))
             .transpose()?;

@@ -123,7 +123,7 @@ pub fn decode(input: &mut dyn Read, sink: &mut dyn Sink) -> io::Result<()> {
 
 /// Writes a length of four bytes, and the record in postcard's format.
 pub(crate) fn write_record(output: &mut dyn Write, record: &impl Serialize) -> io::Result<()> {
-    let bytes = postcard::to_stdvec(record).map_err(io::Error::other)?;
+    let bytes = postcard::to_vec(record).map_err(io::Error::other)?;
     if bytes.len() > MAX_RECORD {
         return Err(invalid("its extended attributes are too large"));
     }

@@ -7,8 +7,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::AsRawFd;
 
+use libc::NETLINK_NETFILTER;
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_NETFILTER;
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv};
 
@@ -81,7 +81,7 @@ pub fn count(filter: FlowFilter, counted: impl Fn(&Flow) -> bool) -> Result<usiz
 }
 
 fn open() -> Result<Socket> {
-    let mut socket =
+    let socket =
         Socket::new(NETLINK_NETFILTER).map_err(Error::system("open", "conntrack socket"))?;
     socket
         .bind_auto()

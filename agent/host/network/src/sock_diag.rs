@@ -6,8 +6,8 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use libc::NETLINK_SOCK_DIAG;
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_SOCK_DIAG;
 use safeguards::stop::Connection;
 
 use crate::netlink::{receive, split_message};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::Ipv4Addr;
 
+use libc::NETLINK_GENERIC;
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_GENERIC;
 use network::netlink::{receive, split_message};
 use network::nft::wire::{Attributes, attributes};
 use network::transport::{TUNNEL_LINK, TUNNEL_PORT};
@@ -71,7 +71,7 @@ impl Wireguard {
     /// Opens a socket in the calling thread's network namespace.
     pub(crate) fn open() -> Result<Wireguard> {
         const WHAT: &str = "the kernel's WireGuard";
-        let mut socket = Socket::new(NETLINK_GENERIC).map_err(Error::system("configure", WHAT))?;
+        let socket = Socket::new(NETLINK_GENERIC).map_err(Error::system("configure", WHAT))?;
         socket
             .bind_auto()
             .map_err(Error::system("configure", WHAT))?;

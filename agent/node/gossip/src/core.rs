@@ -458,9 +458,9 @@ mod tests {
                     dst: of(to, 1),
                     message: Message::Gossip,
                 };
-                let mut message = postcard::to_stdvec(&header).expect("bytes");
+                let mut message = postcard::to_vec(&header).expect("bytes");
                 message.extend(1_u16.to_be_bytes());
-                message.extend(postcard::to_stdvec(&reported).expect("bytes"));
+                message.extend(postcard::to_vec(&reported).expect("bytes"));
                 let now = world.now;
                 let core = world.nodes.get_mut(&address(to)).expect("it is there");
                 core.receive(now, LATEST, &message);

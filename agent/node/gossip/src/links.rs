@@ -103,7 +103,7 @@ impl Links {
                 probe.dst = receiver;
                 *repeats = repeats.saturating_add(1);
                 *due = now + pause(self.interval, *repeats);
-                probes.extend(postcard::to_extend(&*probe, Vec::new()).map(|bytes| (*to, bytes)));
+                probes.extend(postcard::to_vec(&*probe).map(|bytes| (*to, bytes)));
                 true
             },
         );

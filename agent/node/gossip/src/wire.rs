@@ -17,7 +17,7 @@ pub(crate) const MAX_STATE: u32 = 1 << 20;
 /// Encodes the complete state, to be exchanged over TCP.
 pub(crate) fn pack(ring: &Keyring, members: &[Member<Node>]) -> Vec<u8> {
     // This can only fail with a fixed buffer.
-    let plain = postcard::to_stdvec(members).unwrap_or_default();
+    let plain = postcard::to_vec(members).unwrap_or_default();
     let sealed = ring.seal(&plain);
     let length = u32::try_from(sealed.len()).unwrap_or(0);
     let mut message = length.to_be_bytes().to_vec();

@@ -41,6 +41,10 @@ impl Sender {
     }
 
     /// Sends a request. If an error returns the request, it was not sent.
+    #[expect(
+        clippy::result_large_err,
+        reason = "the error is hyper's, and returns the request"
+    )]
     pub(crate) async fn send(
         &mut self,
         request: Request<Upload>,

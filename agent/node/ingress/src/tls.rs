@@ -42,7 +42,7 @@ pub(crate) fn server(certificates: &[Certificate]) -> (Option<Arc<TlsServer>>, V
     if errors.len() == certificates.len() {
         return (None, errors);
     }
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(trust::provider()))
         .with_safe_default_protocol_versions()
         .map(|builder| {
             builder

@@ -77,7 +77,7 @@ pub fn main() -> ExitCode {
         Err(refused) => return refused.report(),
     };
     if let Err(reason) = files::Files::under(&options.data_root).refuse_later() {
-        fail(&reason);
+        eprintln!("minid: {reason}");
         return ExitCode::from(LATER_VERSION);
     }
     log_to_stderr(&options.log);

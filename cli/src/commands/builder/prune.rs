@@ -1,7 +1,7 @@
 //! `minictl builder prune`: removes items from the build cache.
 
 use builder::PruneSpec;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use spec::units::decimal;
 
 use crate::arguments::builder::PruneArgs;
@@ -18,8 +18,8 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     };
     let keys = ["until", "unused-for"];
     if let Some(until) = filter::only(&filter::parse_all(&args.filter, &keys)?, &keys)? {
-        let until = age::parse_moment(until, &Zoned::now())?;
-        spec.until = Some(until.into());
+        let until = age::parse_moment(until, &ZonedDateTime::now())?;
+        spec.until = Some(spec::moment::system_time(until));
     }
     let warning = if args.all {
         "This will remove all build cache."

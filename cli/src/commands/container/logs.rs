@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, Write};
 
 use engine::{LogEntry, LogOptions, LogStream};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 
 use super::suggest::explain;
 use crate::arguments::container::information::{LogArgs, LogsArgs};
@@ -14,7 +14,7 @@ use crate::output::age::parse_moment;
 impl LogArgs {
     pub(crate) fn options(&self) -> Result<LogOptions, Failure> {
         let moment = |text: Option<&String>| {
-            text.map(|text| parse_moment(text, &Zoned::now()))
+            text.map(|text| parse_moment(text, &ZonedDateTime::now()))
                 .transpose()
         };
         Ok(LogOptions {

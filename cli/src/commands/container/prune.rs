@@ -1,7 +1,7 @@
 //! `minictl container prune`: containers that don't run.
 
 use engine::PruneSpec;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 
 use crate::arguments::container::lifecycle::PruneArgs;
 use crate::commands::system::prune::{carry_out, conditions};
@@ -12,7 +12,7 @@ use crate::invocation::Invocation;
 pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     let spec = PruneSpec {
         containers: true,
-        conditions: conditions(&args.filters, &Zoned::now())?,
+        conditions: conditions(&args.filters, &ZonedDateTime::now())?,
         ..PruneSpec::default()
     };
     carry_out(

@@ -13,7 +13,7 @@ use client::Client;
 use console::signals::Signals;
 use engine::docker::event;
 use engine::{Engine, EventReader};
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use tokio::io::AsyncReadExt;
@@ -29,7 +29,7 @@ pub(crate) fn events(args: &EventsArgs, invocation: &Invocation) -> Outcome {
     let since = args.since.as_deref();
     let until = args.until.as_deref();
     let output = Output {
-        selection: Selection::parse(&args.filters, since, until, &Zoned::now())?,
+        selection: Selection::parse(&args.filters, since, until, &ZonedDateTime::now())?,
         format: Format::parse(args.format.as_deref())?,
     };
     let sources = sources(invocation, &output.selection)?;
@@ -52,7 +52,7 @@ pub(crate) fn of_host(
     until: Option<&str>,
     show: impl Fn(&engine::Event) -> Result<(), Failure>,
 ) -> Outcome {
-    let selection = Selection::parse(&[], since, until, &Zoned::now())?;
+    let selection = Selection::parse(&[], since, until, &ZonedDateTime::now())?;
     let journal = engine.events(since.or(until).is_some())?;
     follow((Some(journal), None), &selection, show, |_| Ok(()))
 }
@@ -64,7 +64,7 @@ pub(crate) fn of_cluster(
     until: Option<&str>,
     show: impl Fn(&cluster_event::Event) -> Result<(), Failure>,
 ) -> Outcome {
-    let selection = Selection::parse(&[], since, until, &Zoned::now())?;
+    let selection = Selection::parse(&[], since, until, &ZonedDateTime::now())?;
     follow((None, Some(client)), &selection, |_| Ok(()), show)
 }
 

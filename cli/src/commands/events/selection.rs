@@ -1,7 +1,7 @@
 //! Which events are shown: `--filter`, `--since` and `--until`. Pure.
 
 use engine::docker::event;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use serde_json::Value;
 
 use crate::failure::Failure;
@@ -40,7 +40,7 @@ impl Selection {
         filters: &[String],
         since: Option<&str>,
         until: Option<&str>,
-        now: &Zoned,
+        now: &ZonedDateTime,
     ) -> Result<Selection, Failure> {
         let moment = |text: Option<&str>| text.map(|text| parse_moment(text, now)).transpose();
         let number = since.and_then(|text| text.parse().ok());
@@ -97,7 +97,8 @@ mod tests {
 
     fn parse(filters: &str, since: Option<&str>) -> Result<Selection, String> {
         let filters: Vec<String> = filters.split_whitespace().map(str::to_owned).collect();
-        Selection::parse(&filters, since, None, &Zoned::default()).map_err(Failure::into_message)
+        Selection::parse(&filters, since, None, &ZonedDateTime::default())
+            .map_err(Failure::into_message)
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `minictl image prune`: removes images that nothing uses.
 
 use engine::{Container, ImagePrune, KeepReason, PruneReport};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use spec::units::decimal;
 
 use crate::arguments::image::store::PruneArgs;
@@ -13,7 +13,7 @@ use crate::terminal::confirmed;
 
 /// Asks for confirmation, removes the images, and prints what was removed.
 pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
-    let conditions = conditions(&args.filters, &Zoned::now())?;
+    let conditions = conditions(&args.filters, &ZonedDateTime::now())?;
     if !args.force && !args.dry_run && !confirmed(&warning(&args), invocation)? {
         return Ok(0);
     }
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn an_image_that_a_filter_does_not_match_stays_for_a_reason() {
-        let now: Zoned = "2026-01-10T00:00:00[UTC]".parse().unwrap();
+        let now: ZonedDateTime = "2026-01-10T00:00:00[UTC]".parse().unwrap();
         let created = "2026-01-05T00:00:00Z".parse().ok();
         let labels = BTreeMap::from([("team".to_owned(), "a".to_owned())]);
         for (filter, created, expected) in [

@@ -1,7 +1,7 @@
 //! `minictl network prune`: networks that nothing uses.
 
 use engine::PruneSpec;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 
 use crate::arguments::network::PruneArgs;
 use crate::commands::system::prune::{carry_out, conditions};
@@ -12,7 +12,7 @@ use crate::invocation::Invocation;
 pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     let spec = PruneSpec {
         networks: true,
-        conditions: conditions(&args.filters, &Zoned::now())?,
+        conditions: conditions(&args.filters, &ZonedDateTime::now())?,
         ..PruneSpec::default()
     };
     let warning = "This will remove all networks not used by at least one container or service.";

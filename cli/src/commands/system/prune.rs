@@ -1,7 +1,7 @@
 //! `minictl system prune`: removes unused objects.
 
 use engine::{Engine, PruneCondition, PruneReport, PruneSpec};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use spec::units::decimal;
 
 use crate::arguments::system::PruneArgs;
@@ -42,14 +42,17 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
         volumes: args.volumes,
         images: true,
         all_images: args.all,
-        conditions: conditions(&args.filters, &Zoned::now())?,
+        conditions: conditions(&args.filters, &ZonedDateTime::now())?,
         ..PruneSpec::default()
     };
     carry_out(&spec, args.force, &warning, invocation)
 }
 
 /// Reads the filters `until`, `label` and `label!`, and refuses others.
-pub(crate) fn conditions(filters: &[String], now: &Zoned) -> engine::Result<Vec<PruneCondition>> {
+pub(crate) fn conditions(
+    filters: &[String],
+    now: &ZonedDateTime,
+) -> engine::Result<Vec<PruneCondition>> {
     let filters = filter::parse_all(filters, &["until", "label", "label!"])?;
     PruneCondition::parse_all(&filters, now)
 }
@@ -98,7 +101,7 @@ fn prune_build_cache(engine: &Engine, conditions: &[PruneCondition]) -> Result<u
             PruneCondition::HasLabel(_) => return Ok(0),
             PruneCondition::LacksLabel(_) => {}
             PruneCondition::CreatedBefore(until) => {
-                spec.until = Some((*until).into());
+                spec.until = Some(spec::moment::system_time(*until));
             }
         }
     }

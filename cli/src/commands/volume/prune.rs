@@ -1,7 +1,7 @@
 //! `minictl volume prune`: volumes that nothing uses.
 
 use engine::PruneSpec;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 
 use crate::arguments::volume::local::PruneArgs;
 use crate::commands::system::prune::carry_out;
@@ -21,7 +21,7 @@ pub(crate) fn prune(args: PruneArgs, invocation: &Invocation) -> Outcome {
     let spec = PruneSpec {
         volumes: true,
         all_volumes: all,
-        conditions: engine::PruneCondition::parse_all(&filters, &Zoned::now())?,
+        conditions: engine::PruneCondition::parse_all(&filters, &ZonedDateTime::now())?,
         ..PruneSpec::default()
     };
     let which = if all { "volumes" } else { "anonymous volumes" };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use client::Client;
-use jiff::{SignedDuration, Zoned};
+use jiff::{SignedDuration, ZonedDateTime};
 use model::DeploymentOutcome;
 use telemetry::timeline::{self, Deployment, Entry};
 use telemetry::{Names, Query, Resolution, UsageDetail, Window};
@@ -44,7 +44,7 @@ pub(super) fn describe(
         };
     }
 
-    let now = Zoned::now();
+    let now = ZonedDateTime::now();
     let time = time_range(since, None, DEFAULT_TIME, Resolution::Coarse.retention())?;
     let window = Window::plotted(time, now.timestamp(), MAX_STEPS);
     let names = Names::Applications(applications.clone());
@@ -135,9 +135,9 @@ fn series(entries: &[Entry], in_turn: usize) -> Vec<Vec<&Entry>> {
 }
 
 /// Formats the entries in the time zone of `now`. Those that repeat share a line.
-fn lines(entries: &[Entry], now: &Zoned) -> String {
+fn lines(entries: &[Entry], now: &ZonedDateTime) -> String {
     let clock = |entry: &Entry| {
-        let time = entry.time.to_zoned(now.time_zone().clone());
+        let time = entry.time.to_zoned_datetime(now.time_zone().clone());
         let is_today = time.date() == now.date();
         let format = if is_today {
             "%H:%M:%S"
@@ -196,7 +196,7 @@ What has happened (times in UTC):
   00:00:00  web was restarted (30 times, until 00:29:00)
   01:00:00  web exited
 ";
-        let now = Timestamp::UNIX_EPOCH.to_zoned(TimeZone::UTC);
+        let now = Timestamp::UNIX_EPOCH.to_zoned_datetime(TimeZone::UTC);
         assert_eq!(lines(&entries, &now), expected);
     }
 }

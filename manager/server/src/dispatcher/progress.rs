@@ -28,7 +28,7 @@ impl Progress {
         // Before the first stream, everything is unsent.
         let _ = self
             .expected
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, more);
+            .try_update(Ordering::SeqCst, Ordering::SeqCst, more);
     }
 
     /// The counter of pending changes. Read it before the message is computed.

@@ -213,7 +213,7 @@ fn service(number: usize, replicas: u64) -> ServiceSpec {
 async fn keep_scaling(mut control: ControlClient<Channel>, scene: Scene) {
     let mut ticks = interval(scene.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for step in 0.. {
+    for step in 0..usize::MAX {
         ticks.tick().await;
         let grows = (step / scene.services).is_multiple_of(2);
         let spec = service(

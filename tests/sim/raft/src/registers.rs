@@ -53,8 +53,8 @@ fn words(words: &[u64]) -> Bytes {
 }
 
 fn split(bytes: &[u8]) -> Vec<u64> {
-    let word = |part: &[u8]| u64::from_le_bytes(part.try_into().expect("eight bytes"));
-    bytes.chunks_exact(8).map(word).collect()
+    let (words, _) = bytes.as_chunks();
+    words.iter().copied().map(u64::from_le_bytes).collect()
 }
 
 impl Command {

@@ -154,5 +154,7 @@ fn time(at: Timestamp, now: Timestamp) -> String {
         "%F %T"
     };
     let at = jiff::Timestamp::from(at);
-    at.to_zoned(TimeZone::system()).strftime(format).to_string()
+    at.to_zoned_datetime(TimeZone::system())
+        .strftime(format)
+        .to_string()
 }

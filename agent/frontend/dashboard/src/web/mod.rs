@@ -150,15 +150,13 @@ fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, ListenError> {
     let certificates = certificates.map_err(|error| unreadable("certificate", chain, error))?;
     let key =
         PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable("private key", key, error))?;
-    let config = rustls::ServerConfig::builder_with_provider(
-        rustls::crypto::ring::default_provider().into(),
-    )
-    .with_safe_default_protocol_versions()
-    .and_then(|config| {
-        config
-            .with_no_client_auth()
-            .with_single_cert(certificates, key)
-    });
+    let config = rustls::ServerConfig::builder_with_provider(trust::provider().into())
+        .with_safe_default_protocol_versions()
+        .and_then(|config| {
+            config
+                .with_no_client_auth()
+                .with_single_cert(certificates, key)
+        });
     let config = config.map_err(|error| ListenError::Certificate(chain.to_owned(), error))?;
     Ok(Arc::new(config).into())
 }

@@ -9,7 +9,7 @@ use std::io;
 
 use builder::{PruneSpec, Source};
 use http::Method;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use serde_json::json;
 use spec::moment::parse_moment;
 
@@ -91,8 +91,8 @@ async fn prune(call: Call) -> Result<Response> {
     let keys = ["until", "unused-for"];
     let filters = call.query.filters(&keys)?;
     if let Some(until) = spec::filter::only(&filters, &keys).map_err(ApiError::invalid)? {
-        let until = parse_moment(until, &Zoned::now()).map_err(ApiError::invalid)?;
-        spec.until = Some(until.into());
+        let until = parse_moment(until, &ZonedDateTime::now()).map_err(ApiError::invalid)?;
+        spec.until = Some(spec::moment::system_time(until));
     }
     let report = call.blocking(move |engine, _| Ok(builder::prune(engine, &spec)?));
     let report = report.await?;

@@ -154,10 +154,10 @@ async fn join(mut call: Call) -> Result<Response> {
     refuse(&[("DataPathAddr", join.data_path_addr.and_then(some).is_some())])?;
     let request = JoinRequest {
         witness: false,
-        token: join.join_token.unwrap_or_default(),
-        manager_addresses: join.remote_addrs.unwrap_or_default(),
+        token: join.join_token,
+        manager_addresses: join.remote_addrs,
         advertise_address: join.advertise_addr.unwrap_or_default(),
-        listen_address: join.listen_addr.unwrap_or_default(),
+        listen_address: join.listen_addr,
         availability,
     };
     HostClient::new(daemon(&call.state))

@@ -10,7 +10,7 @@ use std::io::Write;
 
 use engine::{ImagePrune, PruneCondition, Reference, Removed};
 use http::{Method, StatusCode};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use serde_json::{Value, json};
 use spec::filter::switch;
 
@@ -107,7 +107,7 @@ async fn prune(call: Call) -> Result<Response> {
         .query
         .filters(&["dangling", "until", "label", "label!"])?;
     let all = switch(&filters, "dangling")? == Some(false);
-    let conditions = PruneCondition::parse_all(&filters, &Zoned::now())?;
+    let conditions = PruneCondition::parse_all(&filters, &ZonedDateTime::now())?;
     let report = call.blocking(move |engine, _| {
         Ok(engine.images().prune(&ImagePrune {
             all,

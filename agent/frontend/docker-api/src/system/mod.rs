@@ -5,7 +5,7 @@ mod info;
 
 use engine::{PruneCondition, PruneSpec};
 use http::Method;
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use serde_json::json;
 
 use crate::error::Result;
@@ -23,7 +23,7 @@ async fn prune_containers(call: Call) -> Result<Response> {
     let filters = call.query.filters(&["until", "label", "label!"])?;
     let spec = PruneSpec {
         containers: true,
-        conditions: PruneCondition::parse_all(&filters, &Zoned::now())?,
+        conditions: PruneCondition::parse_all(&filters, &ZonedDateTime::now())?,
         ..PruneSpec::default()
     };
     let report = call

@@ -40,7 +40,7 @@ pub(super) fn read(spec: docker::TaskSpecContainerSpec, names: &Names) -> Result
         stop_signal: spec.stop_signal.unwrap_or_default(),
         tty: spec.tty.unwrap_or_default(),
         open_stdin: spec.open_stdin.unwrap_or_default(),
-        healthcheck: spec.health_check.map(read_health).transpose()?,
+        healthcheck: spec.healthcheck.map(read_health).transpose()?,
         secrets: secrets
             .map(|secret| mounts::read_secret(secret, names))
             .collect::<Result<_>>()?,
@@ -87,7 +87,7 @@ pub(super) fn show(spec: &ContainerSpec, names: &Names) -> docker::TaskSpecConta
         mounts: some(spec.mounts.iter().map(mounts::show).collect()),
         stop_signal: some(spec.stop_signal.clone()),
         stop_grace_period: spec.stop_grace_ms.map(show_ns),
-        health_check: spec.healthcheck.as_ref().map(show_health),
+        healthcheck: spec.healthcheck.as_ref().map(show_health),
         hosts: some(
             spec.extra_hosts
                 .iter()

@@ -22,10 +22,6 @@ use super::names::Names;
 use crate::any_case;
 use crate::error::{Invalid, Result};
 
-/// The key of a health check: as Docker and its clients write it, and as the published schema has
-/// it.
-const HEALTH_CHECK: (&str, &str) = ("Healthcheck", "HealthCheck");
-
 /// Reads the spec of a new service. Errors name the field.
 pub fn read(spec: Value, names: &Names) -> Result<ServiceSpec> {
     let spec: docker::ServiceSpec = any_case::from_value(spec)
@@ -48,25 +44,9 @@ pub fn read_update(spec: Value, current: &ServiceSpec, names: &Names) -> Result<
 pub fn show(spec: &ServiceSpec, names: &Names) -> Value {
     let mut shown = json!(service::show(spec, names));
     spelling::restore(&mut shown, &spec.spelling);
-    rename_in_container(
-        shown.get_mut("TaskTemplate"),
-        HEALTH_CHECK.1,
-        HEALTH_CHECK.0,
-    );
     shown
 }
 
 pub(super) fn show_task(task: &TaskSpec, names: &Names) -> Value {
-    let mut shown = json!(task::show(task, names));
-    rename_in_container(Some(&mut shown), HEALTH_CHECK.1, HEALTH_CHECK.0);
-    shown
-}
-
-fn rename_in_container(task: Option<&mut Value>, from: &str, to: &str) {
-    let container = task.and_then(|task| task.get_mut("ContainerSpec")?.as_object_mut());
-    if let Some(container) = container
-        && let Some(value) = container.remove(from)
-    {
-        container.insert(to.to_owned(), value);
-    }
+    json!(task::show(task, names))
 }

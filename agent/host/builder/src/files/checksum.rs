@@ -59,16 +59,17 @@ impl Checksums {
     /// Reads what earlier builds have saved. If that fails, all files are read again.
     pub(crate) fn load(file: PathBuf) -> Checksums {
         let bytes = fs::read(&file).unwrap_or_default();
-        let record = |record: &[u8]| {
+        let record = |record: &[u8; RECORD_SIZE]| {
             let known = CachedChecksum {
                 hash: *record.last_chunk()?,
                 state: State::Unused,
             };
             Some((*record.first_chunk()?, known))
         };
+        let (records, _) = bytes.as_chunks();
         Checksums {
             file: Some(file),
-            known: Mutex::new(bytes.chunks_exact(RECORD_SIZE).filter_map(record).collect()),
+            known: Mutex::new(records.iter().filter_map(record).collect()),
         }
     }
 

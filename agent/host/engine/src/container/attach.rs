@@ -86,12 +86,18 @@ mod tests {
         bind(listener.as_raw_fd(), &address).unwrap();
         listen(&listener, Backlog::new(1).unwrap()).unwrap();
         let client = AttachClient::connect(&path).unwrap();
-        let server = accept(listener.as_raw_fd()).unwrap();
+        let server = accept(&listener).unwrap();
         send(client.as_fd().as_raw_fd(), b"\x00abc", MsgFlags::empty()).unwrap();
         send(client.into_socket().as_raw_fd(), b"\x00", MsgFlags::empty()).unwrap();
         let mut buffer = [0; 64];
-        assert_eq!(recv(server, &mut buffer, MsgFlags::empty()).unwrap(), 4);
-        assert_eq!(recv(server, &mut buffer, MsgFlags::empty()).unwrap(), 1);
+        assert_eq!(
+            recv(server.as_raw_fd(), &mut buffer, MsgFlags::empty()).unwrap(),
+            4
+        );
+        assert_eq!(
+            recv(server.as_raw_fd(), &mut buffer, MsgFlags::empty()).unwrap(),
+            1
+        );
         assert!(AttachClient::connect(&long.join("missing")).is_err());
     }
 }

@@ -66,7 +66,7 @@ impl Logs<'_> {
                 &self.base.layout.task_logs().join(id::check_name(service)?),
             )?);
         }
-        let since = options.since.map(SystemTime::from);
+        let since = options.since.map(spec::moment::system_time);
         // The times of files come from a coarser clock than those of lines.
         logs.retain(|log| {
             is_wanted(&log.task) && Some(log.written + Duration::from_secs(1)) >= since

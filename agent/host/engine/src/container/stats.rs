@@ -277,7 +277,7 @@ fn start_time(started: i64, now: i64) -> String {
     };
     jiff::Timestamp::from_second(started)
         .map(|time| {
-            time.to_zoned(jiff::tz::TimeZone::system())
+            time.to_zoned_datetime(jiff::tz::TimeZone::system())
                 .strftime(format)
                 .to_string()
         })

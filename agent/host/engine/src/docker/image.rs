@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use images::{ImageSummary, Reference};
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use serde_json::{Value, json};
 use spec::filter::{self, Filter};
 
@@ -61,7 +61,7 @@ fn period(engine: &Engine, filters: &[Filter]) -> Result<(Timestamp, Timestamp)>
         match key.as_str() {
             "since" => since = since.max(time_of(value)?),
             "before" => before = before.min(time_of(value)?),
-            "until" => before = before.min(parse_moment(value, &Zoned::now())?),
+            "until" => before = before.min(parse_moment(value, &ZonedDateTime::now())?),
             _ => {}
         }
     }

@@ -78,7 +78,7 @@ fn churn_process() {
         return;
     };
     let networks = open_networks(roots.as_ref(), vec![]);
-    for number in 0.. {
+    for number in 0..usize::MAX {
         let id = format!("e{number}");
         let netns = Netns::create().unwrap();
         let ports = [

@@ -5,7 +5,7 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use netlink_packet_core::{
-    DecodeError, Emitable, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REQUEST,
+    DecodeError, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REQUEST,
     NetlinkDeserializable, NetlinkHeader, NlasIterator, parse_u32,
 };
 use netlink_packet_route::RouteNetlinkMessage;
@@ -184,7 +184,7 @@ impl Route {
             .push(LinkAttribute::Controller(veth.bridge.index));
         message.attributes.push(LinkAttribute::LinkInfo(vec![
             LinkInfo::Kind(InfoKind::Veth),
-            LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(peer))),
+            LinkInfo::Data(InfoData::Veth(vec![InfoVeth::Peer(peer)])),
         ]));
         self.apply(
             RouteNetlinkMessage::NewLink(message),
@@ -332,8 +332,6 @@ pub(super) fn is_gone(error: &io::Error) -> bool {
 /// Reads a message of the type `RTM_NEWLINK` (rtnetlink(7)). The library would parse all of its
 /// hundreds of settings and counters, which takes longer than all else that an idle node does.
 impl NetlinkDeserializable for Link {
-    type Error = DecodeError;
-
     fn deserialize(_: &NetlinkHeader, payload: &[u8]) -> Result<Link, DecodeError> {
         let header = LinkHeader::parse(payload)?;
         let mut link = Link {
@@ -347,10 +345,9 @@ impl NetlinkDeserializable for Link {
             mac: None,
         };
 
-        for attribute in NlasIterator::new(&payload[header.buffer_len()..]) {
-            let attribute = attribute?;
+        for attribute in NlasIterator::new(&payload[size_of::<libc::ifinfomsg>()..])? {
             let value = attribute.value();
-            match attribute.kind() {
+            match attribute.kind_bare() {
                 libc::IFLA_IFNAME => link.name = text(value),
                 libc::IFLA_MTU => link.mtu = parse_u32(value)?,
                 libc::IFLA_MASTER => link.master = Some(parse_u32(value)?),
@@ -366,9 +363,8 @@ impl NetlinkDeserializable for Link {
 
 /// Returns the kind in the attributes of `IFLA_LINKINFO`. A physical link has none.
 fn kind_in(info: &[u8]) -> Result<String, DecodeError> {
-    for attribute in NlasIterator::new(info) {
-        let attribute = attribute?;
-        if attribute.kind() == libc::IFLA_INFO_KIND {
+    for attribute in NlasIterator::new(info)? {
+        if attribute.kind_bare() == libc::IFLA_INFO_KIND {
             return Ok(text(attribute.value()));
         }
     }

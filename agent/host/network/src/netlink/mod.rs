@@ -12,13 +12,13 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use libc::NETLINK_ROUTE;
 use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage,
-    NetlinkPayload,
+    Emitable, NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader,
+    NetlinkMessage, NetlinkPayload,
 };
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_ROUTE;
 use nix::sys::socket::{MsgFlags, recv};
 
 use crate::error::{Error, Result};
@@ -67,7 +67,7 @@ pub struct Route {
 impl Route {
     /// Opens a socket in the calling thread's network namespace.
     pub fn open() -> Result<Route> {
-        let mut socket =
+        let socket =
             Socket::new(NETLINK_ROUTE).map_err(Error::system("open", "rtnetlink socket"))?;
         socket
             .bind_auto()
@@ -115,7 +115,8 @@ impl Route {
         for request in requests {
             let flags = NLM_F_REQUEST | NLM_F_ACK | request.flags;
             let start = bytes.len();
-            self.pack(request.message, flags, &mut bytes);
+            self.pack(request.message, flags, &mut bytes)
+                .map_err(Error::system(request.operation, &request.object))?;
             bytes.resize(start + (bytes.len() - start).next_multiple_of(4), 0);
             labels.push((request.operation, request.object, request.ignored));
         }
@@ -140,8 +141,7 @@ impl Route {
                     continue;
                 };
                 open -= 1;
-                let code = error.code.map_or(0, |code| -code.get());
-                if code != 0 && !label.2.contains(&code) {
+                if error.code != 0 && !label.2.contains(&-error.code) {
                     refused.push(Error::system(label.0, &label.1)(error.to_io()));
                 }
             }
@@ -160,16 +160,18 @@ impl Route {
     }
 
     /// Appends a request with the next sequence number.
-    fn pack(&mut self, message: RouteNetlinkMessage, flags: u16, bytes: &mut Vec<u8>) {
+    fn pack(
+        &mut self,
+        message: RouteNetlinkMessage,
+        flags: u16,
+        bytes: &mut Vec<u8>,
+    ) -> io::Result<()> {
         self.sequence = self.sequence.wrapping_add(1);
         let mut header = NetlinkHeader::default();
         header.flags = flags;
         header.sequence_number = self.sequence;
-        let mut request = NetlinkMessage::new(header, NetlinkPayload::from(message));
-        request.finalize();
-        let start = bytes.len();
-        bytes.resize(start + request.buffer_len(), 0);
-        request.serialize(&mut bytes[start..]);
+        let request = NetlinkMessage::new(header, NetlinkPayload::from(message));
+        request.emit(bytes).map_err(io::Error::other)
     }
 
     /// Sends a request, and reads each of its answers as a `T`.
@@ -179,7 +181,7 @@ impl Route {
         flags: u16,
     ) -> io::Result<Vec<T>> {
         let mut bytes = Vec::new();
-        self.pack(message, flags, &mut bytes);
+        self.pack(message, flags, &mut bytes)?;
         self.socket.send(&bytes, 0)?;
 
         let mut answers = Vec::new();
@@ -199,7 +201,7 @@ impl Route {
                 }
                 match message.payload {
                     NetlinkPayload::Done(_) => return Ok(answers),
-                    NetlinkPayload::Error(error) if error.code.is_none() => return Ok(answers),
+                    NetlinkPayload::Error(error) if error.code == 0 => return Ok(answers),
                     NetlinkPayload::Error(error) => return Err(error.to_io()),
                     NetlinkPayload::InnerMessage(inner) => answers.push(inner),
                     _ => {}

@@ -2,8 +2,8 @@
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 
+use libc::{NETLINK_NETFILTER, NETLINK_ROUTE};
 use netlink_sys::Socket;
-use netlink_sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE};
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv};
 
@@ -43,9 +43,9 @@ impl Monitor {
         Monitor::open(NETLINK_ROUTE, &ROUTING)
     }
 
-    fn open(protocol: isize, groups: &[u32]) -> Result<Monitor> {
+    fn open(protocol: i32, groups: &[u32]) -> Result<Monitor> {
         const WHAT: &str = "changes of the network";
-        let mut socket = Socket::new(protocol).map_err(Error::system("watch", WHAT))?;
+        let socket = Socket::new(protocol).map_err(Error::system("watch", WHAT))?;
         socket
             .bind_auto()
             .and_then(|_| {
@@ -53,7 +53,7 @@ impl Monitor {
                     .iter()
                     .try_for_each(|group| socket.add_membership(*group))
             })
-            .and_then(|()| socket.set_non_blocking(true))
+            .and_then(|()| socket.set_nonblocking(true))
             .map_err(Error::system("watch", WHAT))?;
         Ok(Monitor(socket))
     }

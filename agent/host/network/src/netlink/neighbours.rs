@@ -83,7 +83,7 @@ impl MacAddr {
         let mut message = NeighbourMessage::default();
         message.header.family = AddressFamily::Bridge;
         message.header.ifindex = port;
-        message.header.state = NeighbourState::Noarp;
+        message.header.state = NeighbourState::NoArp;
         message.header.flags = NeighbourFlags::Controller | NeighbourFlags::Sticky;
         message.attributes = vec![NeighbourAttribute::LinkLayerAddress(self.0.to_vec())];
         Request {
@@ -158,11 +158,12 @@ impl Route {
 }
 
 fn resolved(message: &NeighbourMessage) -> Option<(u32, IpAddr)> {
-    use NeighbourState::{Delay, Permanent, Probe, Reachable, Stale};
-    if !matches!(
-        message.header.state,
-        Delay | Permanent | Probe | Reachable | Stale
-    ) {
+    let has_answered = NeighbourState::Delay
+        | NeighbourState::Permanent
+        | NeighbourState::Probe
+        | NeighbourState::Reachable
+        | NeighbourState::Stale;
+    if !message.header.state.intersects(has_answered) {
         return None;
     }
     let address = message

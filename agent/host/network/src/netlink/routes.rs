@@ -94,7 +94,7 @@ impl OnlinkRoute {
         message.header.protocol = RouteProtocol::from(OURS);
         message.header.scope = RouteScope::Universe;
         message.header.kind = RouteType::Unicast;
-        message.header.flags = RouteFlags::Onlink;
+        message.header.flags = RouteFlags::OnLink;
         let destination = RouteAddress::from(self.destination.network());
         if self.destination.prefix_len() > 0 {
             message
@@ -137,7 +137,7 @@ impl Route {
         message.header.index = link.index;
         if address.is_ipv6() {
             // The address is unique, so skip duplicate address detection and use it at once.
-            message.header.flags = AddressHeaderFlags::Nodad;
+            message.header.flags = AddressHeaderFlags::NoDad;
         }
         message.attributes.extend([
             AddressAttribute::Local(address),
@@ -179,7 +179,7 @@ impl Route {
             .attributes
             .push(RouteAttribute::Gateway(RouteAddress::from(gateway)));
         if let Some(link) = on {
-            message.header.flags = RouteFlags::Onlink;
+            message.header.flags = RouteFlags::OnLink;
             message.attributes.push(RouteAttribute::Oif(link.index));
         }
         match self.apply(

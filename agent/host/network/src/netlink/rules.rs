@@ -63,10 +63,8 @@ impl Rule {
     }
 
     fn message(&self) -> RuleMessage {
-        let mut header = RuleHeader {
-            family: family(self.ipv6),
-            ..RuleHeader::default()
-        };
+        let mut header = RuleHeader::default();
+        header.family = family(self.ipv6);
         let mut attributes = vec![
             RuleAttribute::Priority(self.priority),
             RuleAttribute::Protocol(RouteProtocol::from(OURS)),

@@ -3,8 +3,8 @@
 use std::io;
 use std::os::fd::AsRawFd;
 
+use libc::NETLINK_NETFILTER;
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_NETFILTER;
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 
@@ -29,7 +29,7 @@ pub struct Nft {
 impl Nft {
     /// Opens the socket.
     pub fn open() -> Result<Nft> {
-        let mut socket =
+        let socket =
             Socket::new(NETLINK_NETFILTER).map_err(Error::system("open", "nfnetlink socket"))?;
         socket
             .bind_auto()

@@ -369,7 +369,7 @@ async fn tls(
     for root in trusted {
         roots.add((*root).clone()).expect("a root");
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(trust::provider());
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("versions")

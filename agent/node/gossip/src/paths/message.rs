@@ -44,7 +44,8 @@ impl Message {
     /// Encodes the message, and pads it to at least `length` bytes.
     pub(crate) fn encode(&self, length: usize) -> Vec<u8> {
         // This can only fail with a fixed buffer.
-        let mut bytes = postcard::to_extend(self, MARK.to_vec()).unwrap_or_default();
+        let mut bytes = MARK.to_vec();
+        bytes.extend(postcard::to_vec(self).unwrap_or_default());
         bytes.resize(length.max(bytes.len()), 0);
         bytes
     }

@@ -121,7 +121,7 @@ async fn retry<T, F: Future<Output = Result<T, DownloadError>>>(
     loop {
         match attempt().await {
             Ok(done) => return Ok(done),
-            Err(DownloadError::Local(failure)) => return Err(failure),
+            Err(DownloadError::Local(failure)) => return Err(*failure),
             Err(DownloadError::Remote(reason)) if attempts == ATTEMPTS => {
                 return Err(not_fetched(image, &reason));
             }

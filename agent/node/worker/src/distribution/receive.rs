@@ -23,10 +23,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) enum DownloadError {
     /// This node's store has failed; another source would not help.
     #[error(transparent)]
-    Local(#[from] Failure),
+    Local(Box<Failure>),
     /// The leader or the sources have failed.
     #[error("{0}")]
     Remote(String),
+}
+
+impl From<Failure> for DownloadError {
+    fn from(failure: Failure) -> Self {
+        DownloadError::Local(Box::new(failure))
+    }
 }
 
 impl From<Status> for DownloadError {

@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal, Write};
 use api::v1::{LogLine, LogsReply, LogsRequest};
 use client::Client;
 use console::warn;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use tonic::{Code, Status};
 
 use crate::commands::service::suggest::suggest_container_command;
@@ -122,7 +122,7 @@ impl LogOptions {
     fn request(&self) -> Result<LogsRequest, Failure> {
         let moment = |text: Option<&String>| {
             let read = text
-                .map(|text| parse_moment(text, &Zoned::now()))
+                .map(|text| parse_moment(text, &ZonedDateTime::now()))
                 .transpose();
             read.map(|moment| moment.map_or(0, Timestamp::as_millisecond))
         };

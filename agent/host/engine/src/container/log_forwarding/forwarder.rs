@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use runtime::log::{LogEntry, LogReader, Stream};
 use spec::log::{LogDriver, Syslog, SyslogAddress};
 use sys::background;
@@ -245,7 +245,7 @@ impl<'a> Sender<'a> {
         let encode = |start: usize| {
             let end = length.min(start + MAX_MESSAGE);
             let message = Message {
-                time: Zoned::try_from(entry.time).unwrap_or_else(|_| Zoned::now()),
+                time: ZonedDateTime::try_from(entry.time).unwrap_or_else(|_| ZonedDateTime::now()),
                 stream: entry.stream,
                 text: &entry.bytes[start..end],
                 partial: entry.partial || end < length,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use runtime::log::Stream;
 use serde::{Deserialize, Serialize};
 use spec::log::{LogConfig, Syslog, SyslogAddress, SyslogFormat, TagValues};
@@ -75,7 +75,7 @@ fn field_name(name: &str) -> Option<String> {
 
 /// A line of output, or a part of a long one.
 pub(super) struct Message<'a> {
-    pub(super) time: Zoned,
+    pub(super) time: ZonedDateTime,
     pub(super) stream: Stream,
     pub(super) text: &'a [u8],
     /// Whether the line continues in the next message.

@@ -28,7 +28,7 @@ pub(super) fn read(text: &str) -> Result<Value, YamlError> {
     let mut parser = Parser::new_from_str(text);
     loop {
         match next(&mut parser)? {
-            Event::StreamStart | Event::DocumentStart(..) => {}
+            Event::StreamStart { .. } | Event::DocumentStart { .. } => {}
             event => return value(&mut parser, event, 0),
         }
     }
@@ -51,30 +51,34 @@ fn value<'text>(
         return Err(YamlError::TooDeep);
     }
     match event {
-        Event::Scalar(text, ScalarStyle::Plain, ..) => Ok(plain(&text)),
-        Event::Scalar(text, ..) => Ok(Value::String(text.into_owned())),
-        Event::SequenceStart(..) => {
+        Event::Scalar {
+            value: text,
+            style: ScalarStyle::Plain { .. },
+            ..
+        } => Ok(plain(&text)),
+        Event::Scalar { value: text, .. } => Ok(Value::String(text.into_owned())),
+        Event::SequenceStart { .. } => {
             let mut items = Vec::new();
             loop {
                 match next(parser)? {
-                    Event::SequenceEnd => return Ok(Value::Array(items)),
+                    Event::SequenceEnd { .. } => return Ok(Value::Array(items)),
                     event => items.push(value(parser, event, depth + 1)?),
                 }
             }
         }
-        Event::MappingStart(..) => {
+        Event::MappingStart { .. } => {
             let mut entries = Map::new();
             loop {
                 let key = match next(parser)? {
-                    Event::MappingEnd => return Ok(Value::Object(entries)),
-                    Event::Scalar(text, ..) => text.into_owned(),
+                    Event::MappingEnd { .. } => return Ok(Value::Object(entries)),
+                    Event::Scalar { value: text, .. } => text.into_owned(),
                     _ => return Err(YamlError::Key),
                 };
                 let event = next(parser)?;
                 entries.insert(key, value(parser, event, depth + 1)?);
             }
         }
-        Event::Alias(_) => Err(YamlError::Anchor),
+        Event::Alias { .. } => Err(YamlError::Anchor),
         _ => Err(YamlError::Empty),
     }
 }
