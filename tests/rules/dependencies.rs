@@ -22,16 +22,17 @@ const DOUBLED: &[&str] = &[
     "darling_core",
     "darling_macro",
     "digest",
-    "embedded-io",
     "foldhash",
     "getrandom",
     "hashbrown",
     "indexmap",
     "inout",
-    // Only named by a feature of `serde_with` that is off.
+    // `rustic_core` uses older versions of `jiff`, `nix` and `zstd`, and `foca` one of `postcard`.
     "jiff",
     "jiff-core",
+    "nix",
     "poly1305",
+    "postcard",
     "prettyplease",
     "rand_core",
     "schemars",
@@ -43,6 +44,8 @@ const DOUBLED: &[&str] = &[
     "thiserror-impl",
     "unicode-width",
     "universal-hash",
+    "zstd",
+    "zstd-safe",
 ];
 
 #[test]
