@@ -3,7 +3,7 @@
 use model::site::KeyPair;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyUsagePurpose,
+    Issuer, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
 };
 use time::{Duration, OffsetDateTime};
 
@@ -16,7 +16,12 @@ const BACKDATE: Duration = Duration::HOUR;
 
 /// An ECDSA key on P-256, in PEM format.
 pub(crate) fn generate() -> Result<String> {
-    Ok(rcgen::KeyPair::generate()?.serialize_pem())
+    Ok(new_key()?.serialize_pem())
+}
+
+/// The default of `rcgen` is P-384, whose signature makes each handshake several times dearer.
+fn new_key() -> Result<rcgen::KeyPair> {
+    Ok(rcgen::KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
 }
 
 /// A request in DER format. It has no subject, because authorities refuse rcgen's default.
@@ -32,7 +37,7 @@ pub(crate) fn request(name: &str, key_pem: &str) -> Result<Vec<u8>> {
 pub(crate) fn new_root() -> Result<KeyPair> {
     let subject = format!("mini internal CA {:.8}", identity::new_id());
     let mut params = params(Vec::new(), &subject, ROOT_LIFE)?;
-    let key = rcgen::KeyPair::generate()?;
+    let key = new_key()?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     Ok(KeyPair {
@@ -47,7 +52,7 @@ pub(crate) fn sign(root: &KeyPair, name: &str) -> Result<KeyPair> {
         rcgen::KeyPair::from_pem(&root.key_pem)?,
     )?;
     let mut params = params(vec![name.to_owned()], &format!("{name:.64}"), LEAF_LIFE)?;
-    let key = rcgen::KeyPair::generate()?;
+    let key = new_key()?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.use_authority_key_identifier_extension = true;
@@ -63,4 +68,20 @@ fn params(names: Vec<String>, subject: &str, life: Duration) -> Result<Certifica
     params.distinguished_name.push(DnType::CommonName, subject);
     (params.not_before, params.not_after) = (now - BACKDATE, now + life);
     Ok(params)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_key_is_on_p256() {
+        let root = new_root().unwrap();
+        let leaf = sign(&root, "shop.example").unwrap();
+
+        for key_pem in [generate().unwrap(), root.key_pem, leaf.key_pem] {
+            let key = rcgen::KeyPair::from_pem(&key_pem).unwrap();
+            assert_eq!(key.algorithm(), &PKCS_ECDSA_P256_SHA256);
+        }
+    }
 }

@@ -209,7 +209,7 @@ fn a_root_is_replaced_without_a_gap() {
 fn the_authority_ignores_the_identity_in_a_request() {
     let root = root();
     let validity = lasting(SignedDuration::from_hours(1));
-    let key = rcgen::KeyPair::generate().expect("a key");
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     let mut params =
         rcgen::CertificateParams::new(vec!["mini-manager".to_owned()]).expect("a name");
     params
