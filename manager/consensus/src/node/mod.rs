@@ -475,7 +475,7 @@ fn reason(fatal: &Fatal<Group>) -> String {
         // openraft's prefix has only names of its types.
         Fatal::StorageError(error) => {
             let text = error.to_string();
-            let cause = text.split_once("std::io::error::Error: ");
+            let cause = text.split_once("::io::error::Error: ");
             cause.map_or(text.clone(), |(_, cause)| cause.to_owned())
         }
         other => other.to_string(),
