@@ -134,7 +134,8 @@ impl Connection {
             builder
                 .timer(TokioTimer::new())
                 .header_read_timeout(HEAD_TIMEOUT)
-                .max_buf_size(MAX_HEAD_SIZE);
+                .max_buf_size(MAX_HEAD_SIZE)
+                .max_header_size(MAX_HEAD_SIZE);
         }
         let caller = Arc::new(self.caller);
         let service = service_fn(move |request: http::Request<Incoming>| {

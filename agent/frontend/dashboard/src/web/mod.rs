@@ -217,6 +217,7 @@ async fn serve_files(
     let mut http = hyper::server::conn::http1::Builder::new();
     let connection = http
         .max_buf_size(MAX_HEAD_BYTES)
+        .max_header_size(MAX_HEAD_BYTES)
         .serve_connection(TokioIo::new(stream), service);
     connection.with_upgrades().await.ok()?;
     let upgrade = lock(&upgrade).take()?;

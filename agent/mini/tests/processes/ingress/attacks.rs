@@ -146,6 +146,8 @@ async fn oversized_requests_are_refused() {
     let many = "x: y\r\n".repeat(200);
     let headers = format!("GET / HTTP/1.1\r\nhost: a\r\n{many}\r\n");
     check(port, headers.as_bytes(), 431).await;
+    // The parser may answer a still longer path with 414.
+    let long = "x".repeat(65_530);
     let path = format!("GET /{long} HTTP/1.1\r\nhost: a\r\n\r\n");
     check(port, path.as_bytes(), 431).await;
     assert_eq!(app.requests(), 0);

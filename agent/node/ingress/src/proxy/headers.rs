@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use http::header::{
     CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, HOST, TE, TRANSFER_ENCODING, UPGRADE,
 };
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, Version};
 
 use crate::server::client_connection::{ClientConnection, Visitor};
 use crate::site::Site;
@@ -13,6 +13,18 @@ use crate::site::Site;
 /// The most headers that a request or a response with HTTP/1 can have. hyper prepares room for all
 /// of them each time, so more would slow every request down.
 pub(crate) const MOST_HEADERS: usize = 200;
+/// The head of a request has no more bytes than this.
+pub(crate) const LONGEST_HEAD: usize = 64 << 10;
+
+/// Whether the path and the headers of a request exceed [`LONGEST_HEAD`]. The parser only limits
+/// its buffer, and accepts a longer head whose end comes with the read that passes the limit.
+pub(super) fn is_too_long(uri: &Uri, headers: &HeaderMap) -> bool {
+    let path = uri.path_and_query().map_or(0, |path| path.as_str().len());
+    let lines = headers
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len() + ": \r\n".len());
+    path + lines.sum::<usize>() > LONGEST_HEAD
+}
 
 const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
 

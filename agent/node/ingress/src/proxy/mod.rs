@@ -43,7 +43,7 @@ pub(crate) use download::Download;
 use event_stream::EventStream;
 use exchange::{BackendResponse, Failure, exchange};
 use files::PageResource;
-pub(crate) use headers::MOST_HEADERS;
+pub(crate) use headers::{LONGEST_HEAD, MOST_HEADERS};
 use headers::{Origin, is_idempotent, to_backend, to_client};
 use record::Record;
 use reply::{Reply, error, failed, pass_on};
@@ -123,6 +123,13 @@ async fn forward(
     let upgrade = headers::upgrade(request.version(), request.headers());
     let client_upgrade = upgrade.is_some().then(|| hyper::upgrade::on(&mut request));
     let (mut parts, body) = request.into_parts();
+    if headers::is_too_long(&parts.uri, &parts.headers) {
+        return Err(error(
+            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            "the headers are too long",
+        )
+        .closing());
+    }
     let (host, path) = requested(&parts)?;
     record.host = Some(host.clone());
     if headers::is_coded(&parts.headers) {

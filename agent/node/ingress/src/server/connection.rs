@@ -28,7 +28,7 @@ use super::permits::Permit;
 use super::port::PortContext;
 use super::proxy_protocol;
 use super::streams::StreamExecutor;
-use crate::proxy::{self, Download, MOST_HEADERS};
+use crate::proxy::{self, Download, LONGEST_HEAD, MOST_HEADERS};
 
 /// The timeout for the TLS handshake and the first request.
 const FIRST: Duration = Duration::from_secs(10);
@@ -42,8 +42,6 @@ pub(crate) const FINISH: Duration = Duration::from_secs(30);
 const LEAVE: Duration = Duration::from_secs(1);
 /// After this idle time, HTTP/1 over TLS gives up its buffers.
 const REST: Duration = Duration::from_millis(250);
-/// The head of a request is no longer than this.
-const LONGEST_HEAD: usize = 64 << 10;
 /// Concurrent requests per connection.
 const STREAMS: u32 = 250;
 
