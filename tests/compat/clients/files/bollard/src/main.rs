@@ -5,8 +5,8 @@ use bollard::Docker;
 use bollard::exec::{CreateExecOptions, StartExecResults};
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::{
-    CreateImageOptionsBuilder, ListImagesOptions, ListVolumesOptions, LogsOptionsBuilder,
-    RemoveContainerOptionsBuilder, StatsOptionsBuilder,
+    CreateImageOptionsBuilder, InspectImageOptions, ListImagesOptions, ListVolumesOptions,
+    LogsOptionsBuilder, RemoveContainerOptionsBuilder, StatsOptionsBuilder,
 };
 use futures_util::TryStreamExt;
 
@@ -63,7 +63,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     );
     assert!(!docker.list_networks(None).await?.is_empty());
     docker.list_volumes(None::<ListVolumesOptions>).await?;
-    docker.inspect_image(&image).await?;
+    docker
+        .inspect_image(&image, None::<InspectImageOptions>)
+        .await?;
     docker.inspect_exec(&exec).await?;
     docker.df(None).await?;
 
