@@ -146,10 +146,18 @@ async fn oversized_requests_are_refused() {
     let many = "x: y\r\n".repeat(200);
     let headers = format!("GET / HTTP/1.1\r\nhost: a\r\n{many}\r\n");
     check(port, headers.as_bytes(), 431).await;
-    // The parser may answer a still longer path with 414.
-    let long = "x".repeat(65_530);
-    let path = format!("GET /{long} HTTP/1.1\r\nhost: a\r\n\r\n");
+    let path = format!("GET /{} HTTP/1.1\r\nhost: a\r\n\r\n", &long[..65_530]);
     check(port, path.as_bytes(), 431).await;
+
+    // A still longer path gets 414 if the parser sees its end, and 431 if its buffer is full first.
+    let mut wire = connect(port).await.expect("a connection");
+    let path = format!("GET /{long} HTTP/1.1\r\nhost: a\r\n\r\n");
+    let _ = wire.send(path.as_bytes()).await;
+    if let Some(head) = wire.head().await {
+        let status = head.split(' ').nth(1);
+        assert!(matches!(status, Some("414" | "431")), "{head}");
+    }
+    assert!(wire.closed(wait::timeout()).await);
     assert_eq!(app.requests(), 0);
 }
 
