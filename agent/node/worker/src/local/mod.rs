@@ -162,7 +162,7 @@ impl EngineExecutor {
             tasks: Mutex::default(),
             parties: Mutex::default(),
             stopping: Mutex::default(),
-            volumes: Arc::new(Volumes::new(engine.clone(), pulls.clone())),
+            volumes: Arc::new(Volumes::new(engine.clone(), pulls.clone(), node().id)),
             pulls,
             runs: Runs::new(engine.clone()),
             engine,

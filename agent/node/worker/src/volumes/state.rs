@@ -23,6 +23,7 @@ use crate::local::pull::Pulls;
 pub struct Volumes {
     pub(super) engine: Arc<Engine>,
     pub(super) pulls: Arc<Pulls>,
+    pub(super) node_id: String,
     /// The link of the latest session.
     pub(super) link: watch::Sender<Option<Link>>,
     /// `None` until the first ones have arrived.
@@ -86,12 +87,13 @@ pub(super) struct VolumeSize {
 }
 
 impl Volumes {
-    pub(crate) fn new(engine: Arc<Engine>, pulls: Arc<Pulls>) -> Self {
+    pub(crate) fn new(engine: Arc<Engine>, pulls: Arc<Pulls>, node_id: String) -> Self {
         let stored_copies = engine::volume_cache(&engine.config().data_root);
         Volumes {
             stored_copies: Arc::new(StoredCopies(Mutex::new(stored_copies))),
             engine,
             pulls,
+            node_id,
             link: watch::Sender::new(None),
             orders: watch::Sender::new(None),
             news: Mutex::default(),

@@ -26,6 +26,9 @@ use super::state::{Volumes, local};
 use crate::distribution::{Pacer, lock};
 use crate::failure::Failure;
 
+/// One direction of a transfer.
+type Chunks = BoxStream<'static, Result<VolumeChunk, Status>>;
+
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// How much later than the sender the receiver may get its orders.
@@ -53,25 +56,11 @@ impl Volumes {
         to: &Outgoing<'_>,
         work: impl FnOnce(&Engine, Wire<'_>) -> engine::Result<T> + Send + 'static,
     ) -> Result<T, Failure> {
-        let VolumePeer {
-            node_id,
-            name,
-            address,
-        } = to.peer.clone();
+        let name = &to.peer.name;
         let failed = |status: Status| match status.code() {
             Code::FailedPrecondition => Failure::Invalid(format!("{name}: {}", status.message())),
             _ => Failure::Unreachable(name.clone(), api::retry::message(&status)),
         };
-        let peer = DownloadSource {
-            node_id,
-            address,
-            hostname: name.clone(),
-            ..DownloadSource::default()
-        };
-        let channel = self
-            .link()
-            .and_then(|link| (link.dial)(&peer))
-            .map_err(failed)?;
         let (output, written) = chunks::writer();
         let (to_input, input) = chunks::reader();
         let operation = to.operation.to_owned();
@@ -82,10 +71,7 @@ impl Volumes {
             data: Bytes::new(),
         };
         let requests = stream::iter([first]).chain(messages(written));
-        let replies = VolumeTransferClient::new(channel)
-            .push(requests)
-            .await
-            .map_err(failed)?;
+        let replies = self.push(to.peer, requests).await.map_err(failed)?;
 
         let open = Arc::new(());
         let output = Metered {
@@ -99,7 +85,7 @@ impl Volumes {
         };
         let receiving = async move {
             let _open = open;
-            forward(replies.into_inner(), to_input).await
+            forward(replies, to_input).await
         };
         let sending = self.blocking(move |engine| {
             work(
@@ -114,6 +100,31 @@ impl Volumes {
             (Err(failure), Err(status)) if is_disconnect(&failure) => Err(failed(status)),
             (sent, _) => sent,
         }
+    }
+
+    /// Begins a transfer, and returns the replies of its receiver.
+    async fn push(
+        self: &Arc<Self>,
+        to: &VolumePeer,
+        requests: impl Stream<Item = VolumeChunk> + Send + 'static,
+    ) -> Result<Chunks, Status> {
+        // A move may only take files out of a folder, and a single server listens on no port.
+        if to.node_id == self.node_id {
+            let receiver = Receiver(self.clone());
+            return receiver
+                .receive(&to.node_id, requests.map(Ok).boxed())
+                .await;
+        }
+
+        let peer = DownloadSource {
+            node_id: to.node_id.clone(),
+            address: to.address.clone(),
+            hostname: to.name.clone(),
+            ..DownloadSource::default()
+        };
+        let channel = (self.link()?.dial)(&peer)?;
+        let replies = VolumeTransferClient::new(channel).push(requests).await?;
+        Ok(replies.into_inner().boxed())
     }
 }
 
@@ -136,8 +147,8 @@ fn messages(written: mpsc::Receiver<Bytes>) -> impl Stream<Item = VolumeChunk> {
 }
 
 /// Reads to the end even if the reader is gone, so that the reason for that gets through.
-async fn forward(mut from: Streaming<VolumeChunk>, to: mpsc::Sender<Bytes>) -> Result<(), Status> {
-    while let Some(chunk) = from.message().await? {
+async fn forward(mut from: Chunks, to: mpsc::Sender<Bytes>) -> Result<(), Status> {
+    while let Some(chunk) = from.next().await.transpose()? {
         let _ = to.send(chunk.data).await;
     }
     Ok(())
@@ -198,22 +209,11 @@ impl Receiver {
             changes.changed().await.ok()?;
         }
     }
-}
 
-#[tonic::async_trait]
-impl VolumeTransfer for Receiver {
-    type PushStream = BoxStream<'static, Result<VolumeChunk, Status>>;
-
-    async fn push(
-        &self,
-        request: Request<Streaming<VolumeChunk>>,
-    ) -> Result<Response<Self::PushStream>, Status> {
-        let Some(CallingNode(from)) = request.extensions().get().cloned() else {
-            return Err(Status::unauthenticated("only nodes may send volumes"));
-        };
-        let mut requests = request.into_inner();
-        let first = requests.message().await?.unwrap_or_default();
-        let Ok(Some(allowed)) = timeout(ORDER_TIMEOUT, self.permission(&from, &first)).await else {
+    /// Takes the volumes that the node with the ID `from` sends, and returns the replies.
+    async fn receive(&self, from: &str, mut requests: Chunks) -> Result<Chunks, Status> {
+        let first = requests.next().await.transpose()?.unwrap_or_default();
+        let Ok(Some(allowed)) = timeout(ORDER_TIMEOUT, self.permission(from, &first)).await else {
             return Err(Status::permission_denied(
                 "it has no orders to take these volumes",
             ));
@@ -244,6 +244,22 @@ impl VolumeTransfer for Receiver {
                 .map_err(|_| Status::unavailable("it is stopping"))?;
             received.map(|()| VolumeChunk::default())
         });
-        Ok(Response::new(messages(written).map(Ok).chain(end).boxed()))
+        Ok(messages(written).map(Ok).chain(end).boxed())
+    }
+}
+
+#[tonic::async_trait]
+impl VolumeTransfer for Receiver {
+    type PushStream = Chunks;
+
+    async fn push(
+        &self,
+        request: Request<Streaming<VolumeChunk>>,
+    ) -> Result<Response<Self::PushStream>, Status> {
+        let Some(CallingNode(from)) = request.extensions().get().cloned() else {
+            return Err(Status::unauthenticated("only nodes may send volumes"));
+        };
+        let replies = self.receive(&from, request.into_inner().boxed()).await?;
+        Ok(Response::new(replies))
     }
 }
