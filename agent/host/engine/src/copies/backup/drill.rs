@@ -32,6 +32,7 @@ use crate::record::request::{ExecSpec, LogOptions, RunSpec, Stdio};
 use crate::record::{Container, Mount, MountKind, Record};
 use crate::state::json;
 use crate::state::private::private_directory;
+use crate::volume::folder::Folder;
 use crate::volume::{Volume, Volumes, crash};
 use crate::{COMPOSE_SERVICE_LABEL, SERVICE_NAME_LABEL, STACK_LABEL};
 
@@ -234,11 +235,8 @@ impl Backups<'_> {
         let (MountKind::Volume { name, .. }, Some(subpath)) = (&mount.kind, &mount.subpath) else {
             return Ok(false);
         };
-        Ok(Volumes::new(self.base)
-            .get(name)?
-            .path
-            .join(subpath)
-            .is_file())
+        let volume = Volumes::new(self.base).get(name)?;
+        Ok(matches!(volume.folder, Some(Folder::File(_))) || volume.path.join(subpath).is_file())
     }
 
     /// Restores the last backup of a volume into the scratch volumes that stand for its parts.
