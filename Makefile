@@ -397,7 +397,7 @@ tests/fuzz/Cargo.lock: Cargo.lock
 install: optimised
 	packaging/stage $(DIST_BIN) $(DESTDIR)$(PREFIX) $(PREFIX)
 
-UNITS := minid.service mini-containers.* mini-jobs.* mini-docker.*
+UNITS := minid.service mini-containers.* mini-docker.*
 
 uninstall:
 	cd $(DESTDIR)$(PREFIX) && rm -rf \

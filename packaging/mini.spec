@@ -2,7 +2,7 @@
 %global _buildhost localhost
 %global use_source_date_epoch_as_buildtime 1
 %global _build_id_links none
-%global units minid.service mini-containers.service mini-jobs.timer
+%global units minid.service mini-containers.service
 
 Name: mini
 Version: @VERSION@
@@ -63,7 +63,7 @@ if command -v systemctl >/dev/null; then
     systemctl --quiet disable %{units} mini-docker.socket || true
 fi
 [ -d /run/systemd/system ] || exit 0
-systemctl stop minid.service mini-jobs.timer mini-docker.socket mini-docker.service || true
+systemctl stop minid.service mini-docker.socket mini-docker.service || true
 
 %postun
 [ "$1" = 0 ] || exit 0

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use api::v1::{CertificatesReply, CertificatesRequest};
 use clap::Args;
 use client::saved::DEFAULT;
 use client::{Client, Endpoint, Target};
@@ -101,8 +100,8 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
         invocation: &Invocation,
     ) -> Result<(), Failure>;
 
-    /// Returns the directory of this host to which the files of an application are sent.
-    fn uploads(&self, application: &str, invocation: &Invocation) -> Result<PathBuf, Failure>;
+    /// Returns the directory of this host to which the files of a stack are sent.
+    fn uploads(&self, stack: &str, invocation: &Invocation) -> Result<PathBuf, Failure>;
 
     /// Returns the services of a stack whose images `compose pull` has fetched on this host.
     fn pulled_services(
@@ -142,13 +141,6 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
 
     /// Whether a container is known to have this name.
     fn has_container(&self, name: &str, invocation: &Invocation) -> bool;
-
-    fn sites(&self, invocation: &Invocation) -> Result<Box<dyn Sites>, Failure>;
-}
-
-/// The sites of one host, which answer the same request as the managers.
-pub(crate) trait Sites {
-    fn certificates(&self, request: CertificatesRequest) -> Result<CertificatesReply, Failure>;
 }
 
 /// For the name of each image, its digest and its platforms, or why they are not known.

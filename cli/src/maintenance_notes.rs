@@ -21,7 +21,7 @@ pub(crate) fn note_services<'a>(services: impl IntoIterator<Item = &'a Service>)
 }
 
 /// Prints the note for one service.
-pub(crate) fn note(service: &str, origin: Origin<'_>) {
+fn note(service: &str, origin: Origin<'_>) {
     let subject = Subject::Service(Object::new(service, service));
     let text = format!("{service} {}", notice(subject, origin));
     print_stderr(&format!("{}\n", one_line(&text)));

@@ -1,4 +1,4 @@
-//! Lets serde store the types that a project shares with a cluster. Each becomes the Base64 of its
+//! Lets serde carry the types that a project shares with a cluster. Each becomes the Base64 of its
 //! protobuf encoding, which later versions can read.
 
 use base64::Engine;
@@ -30,26 +30,6 @@ pub mod one {
         from: D,
     ) -> Result<M, D::Error> {
         decode(String::deserialize(from)?)
-    }
-}
-
-/// For a field with an optional message.
-pub mod optional {
-    use crate::encoded::*;
-
-    /// Writes the field.
-    pub fn serialize<S: Serializer>(
-        value: &Option<impl Message>,
-        to: S,
-    ) -> Result<S::Ok, S::Error> {
-        value.as_ref().map(encode).serialize(to)
-    }
-
-    /// Reads the field.
-    pub fn deserialize<'de, M: Message + Default, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<Option<M>, D::Error> {
-        Option::deserialize(from)?.map(decode).transpose()
     }
 }
 

@@ -51,8 +51,6 @@ pub struct Project {
     pub all_resources: bool,
     /// The absolute source of each bind mount, and how the files have written it, such as `./data`.
     pub bind_sources: BTreeMap<String, String>,
-    /// The git commit of its directory, which a deployment fills in for its history.
-    pub commit: Option<String>,
 }
 
 impl Project {
@@ -154,25 +152,12 @@ impl Service {
     }
 }
 
-/// One version of a file or directory that was sent to a server, where containers write to it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct SentFiles {
-    /// The copy that containers mount, as a path from the project's uploads.
-    pub copy: PathBuf,
-    /// The files as they were sent, as a path from the project's uploads.
-    pub version: PathBuf,
-    /// The paths in the copy that have mounts of their own.
-    pub mounted: Vec<PathBuf>,
-}
-
 /// The settings of a service that say how a project builds, publishes and restarts it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostOptions {
-    /// The ID of the image that it runs whatever its name means now, as in a rollback.
+    /// The ID of the image that it runs whatever its name means now.
     pub image_id: Option<String>,
-    /// The writable files that it was sent from another machine, which a rollback brings back.
-    pub sent_files: Vec<SentFiles>,
     /// Whether it is in a stack and has both `build` and `image`, so that somebody pushes that.
     pub is_built_elsewhere: bool,
     /// When its containers are restarted.
@@ -231,9 +216,6 @@ pub struct Volume {
     pub external: bool,
     /// Its labels and options.
     pub spec: VolumeSpec,
-    /// The backup policy of the volume. Its secret is among those of the project.
-    #[serde(with = "encoded::optional")]
-    pub backup: Option<model::volume::BackupPolicy>,
 }
 
 /// `build` of a service.

@@ -67,8 +67,8 @@ pub use environment::read_env_files;
 pub use error::{Error, Location, Warning};
 pub use file_system::{FileSystem, PathKind, PlainFile};
 pub use host::{
-    Build, BuildSecret, HostOptions, Network, Project, SentFiles, Service, Volume, WatchAction,
-    WatchRule, built_image,
+    Build, BuildSecret, HostOptions, Network, Project, Service, Volume, WatchAction, WatchRule,
+    built_image,
 };
 pub use request::{Dialect, Request, Source, Unresolved};
 pub use template::Variable;

@@ -13,14 +13,13 @@ const EARLIER_JOBS: usize = 20;
 /// The deployment that some files belong to, and the jobs that have prepared them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
-    /// The owner of the deployment: `project shop` or `stack shop`.
+    /// The owner of the deployment, such as `stack shop`.
     pub application: String,
     /// The number of the last deployment that had ended.
     pub deployment: u64,
     /// When that deployment was made.
     pub deployed_at: Timestamp,
-    /// The [IDs](job_id) of the completed jobs that services wait for, oldest first. A project
-    /// lists none, because it runs them at every start.
+    /// The [IDs](job_id) of the completed jobs that services wait for, oldest first.
     pub jobs: Vec<String>,
 }
 

@@ -1,6 +1,6 @@
-//! The rule for every planned stop of a task, in a project and in a stack: withdraw it, drain it,
-//! signal it, kill it. [`Drain::next`] says when the drain ends, and [`Program::gets_overtime`]
-//! whether the kill can wait.
+//! The rule for every planned stop of a task: withdraw it, drain it, signal it, kill it.
+//! [`Drain::next`] says when the drain ends, and [`Program::gets_overtime`] whether the kill can
+//! wait.
 
 use std::fmt;
 use std::time::Duration;

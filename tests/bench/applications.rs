@@ -37,19 +37,19 @@ class Site(http.server.BaseHTTPRequestHandler):
         self.send_response(200); self.end_headers()
 http.server.ThreadingHTTPServer(('', 80), Site).serve_forever()";
 
-/// `visit SITE` notes the time of each good answer, and each failure, until the file `enough`
+/// `visit SITE PORT` notes the time of each good answer, and each failure, until the file `enough`
 /// exists. `gap COMMAND` prints the longest time between two good answers of `shop` while a command
 /// runs.
 const VISITORS: &str = r#"
     visit() {
         while [ ! -e enough ]; do
-            if curl -sf -o /dev/null -H "Host: $1" 127.0.0.1; then echo $EPOCHREALTIME; else echo >>$1.failed; fi
+            if curl -sf -o /dev/null -H "Host: $1" 127.0.0.1:$2; then echo $EPOCHREALTIME; else echo >>$1.failed; fi
             sleep 0.02
         done >$1.times
     }
-    answers() { until curl -sf -o /dev/null -H 'Host: shop' 127.0.0.1; do sleep 0.1; done; sleep 1; }
+    answers() { until curl -sf -o /dev/null 127.0.0.1:8080; do sleep 0.1; done; sleep 1; }
     gap() {
-        answers; rm -f enough; touch other.failed; visit shop & visit other &
+        answers; rm -f enough; touch other.failed; visit shop 8080 & visit other 80 &
         sleep 1; "$@" >&2; answers; touch enough; wait
         awk 'NR > 1 && $1 - last > most { most = $1 - last } { last = $1 } END { print most }' shop.times
     }"#;
@@ -59,20 +59,14 @@ fn growing() -> Vec<Row> {
     let registry = cluster.registry(&["node1", "node2", "node3"]);
     registry.push("databases", "latest", &databases::image());
     let programs = programs();
-    let site = |name| {
-        format!(
-            "ports: [{{target: 80, published: 80, mode: http}}], deploy: {{labels: {{mini.http.host: {name}}}}}"
-        )
-    };
     let host = cluster.host();
-    let shop = site("shop");
     host.write_file("shop.yaml", format!("services:
   db: {{image: '{IMAGE}', command: [sh, -c, {SERVER:?}], stop_signal: SIGINT, volumes: ['data:/data', '{programs}'],
     healthcheck: {{test: pg_isready -h 127.0.0.1 -U postgres, start_period: 5m, start_interval: 100ms}}}}
   web: {{image: '{IMAGE}', stop_signal: SIGINT, command: [python3, -c, {WEB:?}], volumes: ['{programs}'],
-    depends_on: {{db: {{condition: service_healthy}}}}, {shop}}}
+    depends_on: {{db: {{condition: service_healthy}}}}, ports: ['8080:80']}}
 volumes: {{data: }}"));
-    let other = site("other");
+    let other = "ports: [{target: 80, published: 80, mode: http}], deploy: {labels: {mini.http.host: other}}";
     host.write_file("other.yaml", format!("services: {{web: {{image: '{BUSYBOX}', init: true, command: \"sh -c 'echo >index.html; httpd -f'\", {other}}}}}"));
     let run = |script: &str| {
         let script = format!("cd {:?}; {VISITORS}\n{script}", host.directory());
@@ -81,7 +75,7 @@ volumes: {{data: }}"));
         Running::start(command).wait_for(Duration::from_secs(600))
     };
 
-    run("minictl up -d --local -f other.yaml -p other").ok();
+    run("minictl up -d -f other.yaml -p other").ok();
     let mut restarts = Vec::new();
     let mut moves = Vec::new();
     for round in 0..MOVES.get() {
@@ -94,7 +88,8 @@ volumes: {{data: }}"));
     let lost = number(run("minictl down -p other; wc -l <other.failed"));
     vec![
         Row {
-            work: "a site with PostgreSQL becomes a stack: longest gap between answers".to_owned(),
+            work: "a project with PostgreSQL becomes a stack: longest gap between answers"
+                .to_owned(),
             rounds: MOVES.to_string(),
             ours: median(moves),
             peer: Some(("compose restart", median(restarts))),
@@ -102,7 +97,7 @@ volumes: {{data: }}"));
             bar: Bar::limit(AtMost(1.5)),
         },
         Row {
-            work: "failed requests of another site meanwhile".to_owned(),
+            work: "failed requests of a site meanwhile".to_owned(),
             rounds: MOVES.to_string(),
             ours: lost,
             peer: None,

@@ -93,7 +93,7 @@ fn configure(host: &Host, proxy: u16, count: usize) {
     let socket = host.path(format!("{proxy}.sock"));
     eventually("it runs", || socket.exists().then_some(()));
     let apply = async {
-        let mut client = ::ingress::Client::connect(&socket, ::ingress::Source::Cluster)
+        let mut client = ::ingress::Client::connect(&socket)
             .await
             .expect("it answers");
         client.apply(&config).await.expect("it is configured");

@@ -14,6 +14,7 @@ use tests::images::repository;
 use tests::random::Random;
 use tests::{Cluster, Host, Running, eventually};
 
+use crate::host::start_daemon;
 use crate::measure::{Count, memory, processor_time};
 use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
@@ -39,10 +40,7 @@ const PROMETHEUS: &str = "{global: {scrape_interval: 10s}, scrape_configs: [{job
 fn cost() -> Vec<Row> {
     let mut host = Host::start().expect("root");
     host.allow_leaks();
-    let minid = host.spawn_script("exec minid");
-    eventually("minid runs", || {
-        host.run_root().join("minid.sock").exists().then_some(())
-    });
+    let minid = start_daemon(&host);
     let idle = megabytes(&minid);
     let image = host.busybox();
     for number in 0..SERVICES.get() {
@@ -194,10 +192,7 @@ fn requests() -> Vec<Row> {
     let mut host = Host::start().expect("root");
     host.allow_leaks();
     let image = host.busybox();
-    let minid = host.spawn_script("exec minid");
-    eventually("minid records", || {
-        host.data_root().join("history").exists().then_some(())
-    });
+    let minid = start_daemon(&host);
     let probe = program("probe");
     host.write_file("compose.yaml", format!(
         "{{name: shop, services: {{web: {{image: '{image}', volumes: ['{probe}:/probe'], command: /probe serve 80 abrupt, ports: [{{published: 80, target: 80, mode: http}}]}}}}}}"
@@ -225,7 +220,7 @@ fn requests() -> Vec<Row> {
 
     let socket = host.run_root().join("ingress/ingress.sock");
     let proxy = crate::cluster::block_on(async {
-        let mut client = ::ingress::Client::connect(&socket, ::ingress::Source::Projects).await?;
+        let mut client = ::ingress::Client::connect(&socket).await?;
         client.pid().await
     });
     let pids = [

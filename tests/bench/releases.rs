@@ -1,4 +1,4 @@
-//! The cost of the snapshots before releases, and the way back, for a project with PostgreSQL; and
+//! The cost of the snapshots before releases, and the way back, for a stack with PostgreSQL; and
 //! the time that a followed commit takes.
 
 use std::thread::sleep;
@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tests::cluster_registry::BUSYBOX;
 use tests::databases::{programs, version};
-use tests::image::Image;
-use tests::{Cluster, Host, Output};
+use tests::{Cluster, Host};
 
+use crate::host::start_daemon;
 use crate::measure::{Count, percentile};
 use crate::row::Bound::AtMost;
 use crate::row::{Bar, Row};
@@ -29,12 +29,13 @@ fn rows() -> Vec<Row> {
     host.set_env("COMPOSE_PROJECT_NAME", "shop");
     host.write_file("compose.yaml", SHOP);
     let _disk = host.volumes_on("ext4", "16G");
+    let _minid = start_daemon(&host);
     host.script(&format!(
         "minictl up -d --wait; minictl compose exec db pgbench -iqs {SCALE}"
     ))
     .ok();
 
-    let rows = vec![rollback(&host), without_data(&host), pause(&host)];
+    let rows = vec![rollback(&host), pause(&host)];
     host.minictl("down -v").ok();
     rows
 }
@@ -65,34 +66,6 @@ fn rollback(host: &Host) -> Row {
         Some(("pg_restore", by_dump)),
         "s",
         Bar::limit(AtMost(0.2)),
-    )
-}
-
-/// The peer is the `minictl` in `MINI_BENCH_BEFORE`, or else this one with snapshots turned off.
-fn without_data(host: &Host) -> Row {
-    let (name, peer) = match std::env::var("MINI_BENCH_BEFORE") {
-        Ok(directory) => (
-            "an earlier build",
-            format!("{directory}/minictl up -f earlier.yaml"),
-        ),
-        Err(_) => ("snapshots off", "SNAPSHOTS=false minictl up".to_owned()),
-    };
-    host.script("grep -v x-snapshot compose.yaml >earlier.yaml")
-        .ok();
-
-    let mut ours = Vec::new();
-    let mut theirs = Vec::new();
-    for _ in 0..DEPLOYMENTS.get() {
-        ours.push(seconds(host, "APP=2 minictl up -d --wait --no-deps web"));
-        theirs.push(seconds(host, &format!("{peer} -d --wait --no-deps web")));
-    }
-    row(
-        "a deployment that touches no data",
-        DEPLOYMENTS,
-        percentile(&mut ours, 0.5),
-        Some((name, percentile(&mut theirs, 0.5))),
-        "s",
-        Bar::limit(AtMost(1.05)),
     )
 }
 
@@ -136,46 +109,20 @@ fn longest_gap(host: &Host, variables: &str) -> f64 {
 
 /// Both sides deploy the same commits, from a repository on this host.
 fn follow_rows() -> Vec<Row> {
-    let mut host = host();
-    let image = host.registry().push("busybox", "latest", &Image::busybox());
-    write_site(&host, &image);
-    let project = followed_commit("a commit of a followed branch", "", |script| {
-        host.script(script)
-    });
-    host.script("minictl down -p site; minictl down -p clone")
-        .ok();
-    drop(host);
-
     let mut cluster = Cluster::up_on(Host::start().expect("root"), 1, 0, &[]);
     cluster.registry(&["node1"]);
-    write_site(cluster.host(), BUSYBOX);
-    let directory = cluster.host().directory().display();
-    let options = "--allow registry=127.0.0.1:5000";
-    let stack = followed_commit("a commit of a followed stack", options, |script| {
-        cluster.sh("node1", &format!("cd {directory}; {script}"))
-    });
-
-    // A stack's commit also waits for the leader to notice the request, and for a deploy key.
-    let stack = Row {
-        bar: Bar::NONE.goal(AtMost(1.2)),
-        ..stack
-    };
-    vec![project, stack]
-}
-
-fn write_site(host: &Host, image: &str) {
-    host.write_file("site/Dockerfile", format!("FROM {image}\nCOPY page /\n"));
+    let host = cluster.host();
+    host.write_file("site/Dockerfile", format!("FROM {BUSYBOX}\nCOPY page /\n"));
     host.write_file(
         "site/compose.yaml",
         "services: {web: {build: ., init: true, command: sleep 9999}}",
     );
-}
 
-/// Follows the site with these `options`. `run` runs a script in the directory above it.
-fn followed_commit(what: &str, options: &str, run: impl Fn(&str) -> Output) -> Row {
+    let directory = host.directory().display();
+    let run = |script: &str| cluster.sh("node1", &format!("cd {directory}; {script}"));
     let seconds = |script| run(script).ok().took.as_secs_f64();
     let commit = "cd site; date +%N >page; git add .; git -c user.name=me -c user.email=me@example.org commit -qm page";
-    run(&format!("git init -qb main site; ({commit}); git clone -q site clone; minictl follow add $PWD/site#main {options}")).ok();
+    run(&format!("git init -qb main site; ({commit}); git clone -q site clone; minictl follow add $PWD/site#main --allow registry=127.0.0.1:5000")).ok();
 
     let mut ours = Vec::new();
     let mut by_hand = Vec::new();
@@ -189,12 +136,13 @@ fn followed_commit(what: &str, options: &str, run: impl Fn(&str) -> Output) -> R
         ));
     }
 
-    row(
-        &format!("{what}, from the check until it runs"),
+    // A commit also waits for the leader to notice the request, and for a deploy key.
+    vec![row(
+        "a commit of a followed branch, from the check until it runs",
         DEPLOYMENTS,
         percentile(&mut ours, 0.5),
         Some(("git fetch and up", percentile(&mut by_hand, 0.5))),
         "s",
-        Bar::limit(AtMost(1.2)),
-    )
+        Bar::NONE.goal(AtMost(1.2)),
+    )]
 }

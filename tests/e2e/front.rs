@@ -1,4 +1,4 @@
-//! Debian's nginx in front of the service `app`, with a visitor, for a project or a stack.
+//! Debian's nginx in front of the service `app`, with a visitor.
 
 use std::fs;
 use std::path::PathBuf;

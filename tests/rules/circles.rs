@@ -57,7 +57,7 @@ fn the_parts_of_the_engine_use_each_other_in_one_direction() {
     }
     assert_eq!(largest_circle(&parts), BTreeSet::new());
 
-    let peers = ["image", "networking", "sites", "volume"];
+    let peers = ["image", "networking", "volume"];
     for part in peers {
         let reached = reachable(&parts, part);
         let known: Vec<_> = peers

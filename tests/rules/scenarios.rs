@@ -5,13 +5,13 @@ use tests::images::repository;
 
 /// The last words of commands that change nothing.
 const READING: &str = "attach backups completion config df diff doctor du events export extract \
-    files history images info inspect logs ls outdated plan port ps requests save search services show \
-    snapshots stats status top verify version volumes wait why";
+    files history images info inspect jobs logs ls outdated plan port ps requests save search services \
+    show snapshots stats status top verify version volumes wait why";
 
 /// Commands that are not steps, with the reason. A noun stands for all of its verbs.
 const LEFT_OUT: &[(&str, &str)] = &[
     (
-        "up, down, stack deploy, container run, container rm",
+        "up, down, stack deploy, compose rollback, container run, container rm",
         "other spellings of steps",
     ),
     (
@@ -59,10 +59,6 @@ const LEFT_OUT: &[(&str, &str)] = &[
     (
         "debug, port-forward, maintenance",
         "they change no deployment, volume or node",
-    ),
-    (
-        "system jobs",
-        "it only does what schedules ask for, and the operator types that itself",
     ),
     (
         "alert, certificate, context, key, ui, docker-socket, system dial-stdio, internal, lab",

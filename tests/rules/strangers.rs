@@ -130,7 +130,7 @@ fn few_files_know_on_which_side_of_ssh_they_run() {
     let allowed = [
         "cli/remote",
         "cli/src/archive_file.rs",
-        "cli/src/commands/compose/uploads/mod.rs",
+        "cli/src/commands/compose/remote_files.rs",
         "cli/src/commands/container/cp.rs",
         "cli/src/commands/stack/files/mod.rs",
         "cli/src/commands/volume/extract.rs",

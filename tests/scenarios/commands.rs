@@ -54,9 +54,6 @@ impl Lab {
             Action::ProjectRun(name, node, file) => {
                 self.compose(name, *node, file, "run --rm -T tool")
             }
-            Action::ProjectRollback(name, node, file) => {
-                self.compose(name, *node, file, "rollback --wait-timeout 10")
-            }
             Action::StackRun { stack, service } => {
                 self.manage_briefly(&format!("compose -p {stack} run -T {service} true"))
             }

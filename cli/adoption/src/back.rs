@@ -66,7 +66,6 @@ impl Move<'_> {
     }
 
     fn remove_stack(&self) -> Result<(), Error> {
-        // The managers warn that its backups end, but those of the project have never ended.
         self.client.remove_stack(RemoveStackRequest {
             stack: self.name.clone(),
         })?;
@@ -159,7 +158,7 @@ impl Move<'_> {
         let active = plan.members.iter().filter(|member| member.is_active);
         let mut names: Vec<String> = active.map(|member| member.service.clone()).collect();
         names.dedup();
-        if plan.pause.is_none() || journal.phase == Phase::Preparing || names.is_empty() {
+        if journal.phase == Phase::Preparing || names.is_empty() {
             return Ok(());
         }
         let selection = Selection {

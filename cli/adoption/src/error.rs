@@ -29,19 +29,11 @@ pub enum Error {
     /// Another command is moving this project.
     #[error("another command is making a stack of {0}; wait until it has ended")]
     Locked(String),
-    /// This container has been replaced, and is still stopping.
-    #[error("{0} is left from an update; wait for its end, or remove it with `minictl rm -f {0}`")]
-    RetiredContainer(String),
     /// This container belongs to a one-off command.
     #[error(
         "{0} was created by `compose run`; when you no longer need it, remove it with `minictl rm {0}`"
     )]
     OneOffContainer(String),
-    /// This service is in maintenance, which its stack would not be.
-    #[error(
-        "{0} is in maintenance, and the move would end that; run `minictl maintenance off` first"
-    )]
-    InMaintenance(String),
     /// The application with this name is a stack.
     #[error("{0} is a stack already")]
     AlreadyStack(String),
@@ -50,7 +42,7 @@ pub enum Error {
     NoProject(String),
     /// This service differs from the files.
     #[error(
-        "service {0} doesn't run as the files describe it, as after an edit, a rollback or `scale`; first deploy the files with `minictl up -d`, or change them to match"
+        "service {0} doesn't run as the files describe it, as after an edit or `scale`; first deploy the files with `minictl up -d`, or change them to match"
     )]
     Undeployed(String),
     /// This network has a fixed subnet.
@@ -70,7 +62,7 @@ pub enum Error {
     VolumeExists(String, String, String),
     /// A container runs another version of its image than `up` would choose.
     #[error(
-        "{0} doesn't run the current version of image {1}, as after a rollback; deploy that with `minictl up -d`, or keep the running one with `minictl tag {2:.12} {1}`"
+        "{0} doesn't run the current version of image {1}; deploy that with `minictl up -d`, or keep the running one with `minictl tag {2:.12} {1}`"
     )]
     OutdatedImage(String, String, String),
     /// Neither a registry nor a tag has the image of a container.

@@ -1,7 +1,7 @@
 //! Carries out the plan of a move.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use api::v1::DeployStackReply;
 use console::{print_error, warn};
@@ -33,7 +33,6 @@ pub(crate) fn set_aside(network: &str) -> String {
 impl Move<'_> {
     /// Moves the project, and brings it back if that fails.
     pub(crate) fn carry_out(&self, prepared: &Prepared) -> Result<MoveOutcome, Error> {
-        self.frontend.copy_certificates()?;
         let directory = journal::of_projects(&self.engine.config().data_root);
         let names = [self.name.clone()].into();
         let mut journal = Journal::begin(&directory, names, prepared.plan.clone())?;
@@ -91,12 +90,11 @@ impl Move<'_> {
         for _ in 0..EARLY_PASSES {
             drafts.iter_mut().try_for_each(|draft| draft.catch_up())?;
         }
-        // Unless they were uploaded, the files of the project are the data, which is still
-        // changing.
-        let uploads = self.uploads()?;
-        let are_files_data = plan.copies.iter().any(|copy| {
-            matches!(copy.origin, Origin::Files(_)) && !copy.source.starts_with(&uploads)
-        });
+        // The files of the project may be its data, which is still changing.
+        let are_files_data = plan
+            .copies
+            .iter()
+            .any(|copy| matches!(copy.origin, Origin::Files(_)));
         let early_spec = (!are_files_data).then(|| self.final_spec(prepared, &sent));
         let early_spec = early_spec.transpose()?;
 
@@ -106,24 +104,21 @@ impl Move<'_> {
                 .containers()
                 .rename_network(network, &set_aside(network))?;
         }
-        if plan.pause.is_some() {
-            journal.enter(Phase::Stopping)?;
-            self.stop_for_good(&containers)?;
-        }
+        journal.enter(Phase::Stopping)?;
+        self.stop_for_good(&containers)?;
+
         let (spec, listings) = early_spec.map_or_else(|| self.final_spec(prepared, &sent), Ok)?;
         for (copy, draft) in plan.copies.iter().zip(drafts) {
             draft.publish(&copy.volume, volume_labels(copy, &spec, &journal.id))?;
             if let Some(version) = files_of(copy, &spec).and_then(ProjectFiles::version)
                 && let Some(files) = listings.get(&copy.volume)
             {
-                let origin = if copy.source.starts_with(&uploads) {
-                    FileOrigin::Sent
-                } else {
-                    FileOrigin::Adopted
-                };
                 let volume = self.engine.volumes().get(&copy.volume)?;
-                VolumeFiles::new(self.engine.images(), &volume.path)?
-                    .begin(&version, files, origin)?;
+                VolumeFiles::new(self.engine.images(), &volume.path)?.begin(
+                    &version,
+                    files,
+                    FileOrigin::Adopted,
+                )?;
             }
             self.show_progress("Volume", &copy.volume, "Copied");
         }
@@ -180,7 +175,7 @@ impl Move<'_> {
         }
         runner.down(&Selection::default(), &DownOptions::default())?;
         for volume in self.engine.volumes().list()? {
-            self.hand_over_volume(&volume, plan)?;
+            self.hand_over_volume(&volume)?;
         }
         self.remove_originals(plan)?;
         RequestedUpdates::of(self.engine.config(), &self.name).withdraw(|_| true)?;
@@ -189,12 +184,9 @@ impl Move<'_> {
             .print(&format!("{} is a stack now\n", self.name))
     }
 
-    /// Makes a named volume of the project one of the stack, whose backups the cluster makes.
-    fn hand_over_volume(&self, volume: &Volume, plan: &Plan) -> Result<(), Error> {
+    /// Makes a named volume of the project one of the stack.
+    fn hand_over_volume(&self, volume: &Volume) -> Result<(), Error> {
         let name = &volume.name;
-        if plan.backed_up.contains(name) {
-            self.engine.backups().schedule(volume, None)?;
-        }
         if volume.labels.get(labels::PROJECT) == Some(&self.name) && volume.directory().is_none() {
             let volumes = self.engine.volumes();
             volumes.set_label(name, STACK_LABEL, &self.name)?;
@@ -202,41 +194,23 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// Returns the directory with the files that the project has got over ssh.
-    pub(crate) fn uploads(&self) -> Result<PathBuf, Error> {
-        let data_root = std::path::absolute(&self.engine.config().data_root)?;
-        Ok(engine::uploads::directory(&data_root, &self.name))
-    }
-
     /// Removes the data that was copied, unless it is in a folder of the user.
     fn remove_originals(&self, plan: &Plan) -> Result<(), Error> {
         let volumes = self.engine.volumes();
-        let base = self.uploads()?;
-        let mut uploaded = Vec::new();
         for copy in &plan.copies {
             let DataCopy { source, volume, .. } = copy;
-            for old in volumes.list()? {
-                if old.directory() == Some(source) {
-                    volumes.remove(&old.name, true)?;
-                    warn(&format!(
-                        "the earlier backups of {} stay under the name {}; new ones are those of volume {volume}",
-                        copy.origin, old.name
-                    ));
-                }
-            }
             match &copy.origin {
                 _ if is_written(source, plan)? => warn(&format!(
                     "{} has changed since it was copied to volume {volume}, so it is kept",
                     source.display()
                 )),
                 Origin::AnonymousVolume { name, .. } => volumes.remove(name, true)?,
-                Origin::Files(_) if source.starts_with(&base) => uploaded.push(source.as_path()),
                 Origin::Files(path) => self.frontend.print(&format!(
                     "{path} is no longer used: its data is in volume {volume} now. `up` sends your edits there. If it is only data, move it out of the project, and keep its mount\n"
                 ))?,
             }
         }
-        Ok(engine::uploads::remove_moved(&base, &uploaded)?)
+        Ok(())
     }
 }
 

@@ -35,9 +35,6 @@ pub trait Frontend {
         transfer: Transfer<'_>,
     ) -> Result<(StackSpec, Listings), Error>;
 
-    /// Gives the cluster the certificates of this host's sites.
-    fn copy_certificates(&self) -> Result<(), Error>;
-
     /// Shows the progress of a deployment and its errors. Returns whether it has succeeded.
     fn follow(&self, reply: &DeployStackReply) -> bool;
 

@@ -6,7 +6,7 @@
 //! does, so the same command continues after an interruption.
 //!
 //! Invariants:
-//! - A project with data has stopped before its stack is deployed, and doesn't start again by
+//! - The project has stopped before its stack is deployed, and doesn't start again by
 //!   itself, not even after a reboot. It starts only after the stack is gone.
 //! - Named volumes stay where they are, and both sides use the same files.
 //! - All other data is copied. An original is removed or overwritten only if nothing has written to
@@ -47,8 +47,6 @@ pub struct Move<'a> {
     pub frontend: &'a dyn Frontend,
     /// Shows the progress of containers and volumes.
     pub report: fn(Event<'_>),
-    /// Whether the project stops first even if it could run beside the stack.
-    pub stop_first: bool,
     /// How long the project may take to become ready after an undo.
     pub start_timeout: Duration,
 }

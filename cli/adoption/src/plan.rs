@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use model::{MountKind, MountSpec, PublishMode, ServiceSpec, StackSpec, anonymous_volume};
+use model::{MountKind, MountSpec, ServiceSpec, StackSpec, anonymous_volume};
 use serde::{Deserialize, Serialize};
 use spec::mount::normal;
 use spec::restart::RestartPolicy;
@@ -46,11 +46,7 @@ pub(crate) struct Plan {
     pub(crate) networks: Vec<String>,
     /// The named volumes, which the stack uses as they are.
     pub(crate) volumes: BTreeSet<String>,
-    /// The volumes whose backups the cluster makes from now on.
-    pub(crate) backed_up: BTreeSet<String>,
     pub(crate) copies: Vec<DataCopy>,
-    /// Why the project has to stop before the stack starts; `None` if both may run for a while.
-    pub(crate) pause: Option<String>,
     /// When the copies were complete.
     pub(crate) copied_at: Option<Timestamp>,
 }
@@ -137,12 +133,7 @@ impl Plan {
             for mount in mounts.filter(|mount| mount.kind() == MountKind::Bind) {
                 plan.refuse_other_mount(Path::new(&mount.source), data_root)?;
             }
-            let policies = service.volumes.iter();
-            let backed_up = policies.filter(|policy| policy.backup.is_some());
-            plan.backed_up
-                .extend(backed_up.map(|policy| policy.source.clone()));
         }
-        plan.pause = reason_to_pause(&members, stack);
         plan.members = members;
         Ok(plan)
     }
@@ -192,10 +183,7 @@ impl Plan {
                 true
             }
             (Data::Path(path), Some(wanted)) => match (wanted.kind(), &wanted.files) {
-                (MountKind::Bind, _) => {
-                    self.volumes.extend(wanted.directory_volume.clone());
-                    normal(Path::new(&wanted.source)) == normal(path)
-                }
+                (MountKind::Bind, _) => normal(Path::new(&wanted.source)) == normal(path),
                 (MountKind::Volume, Some(files)) => {
                     let inside = Path::new(files.subpath.as_deref().unwrap_or_default());
                     let root = path.ancestors().nth(inside.iter().count());
@@ -227,28 +215,6 @@ impl Plan {
 
 fn is_anonymous(mount: &MountSpec) -> bool {
     mount.kind() == MountKind::Volume && mount.source.is_empty()
-}
-
-fn reason_to_pause(members: &[Member], stack: &StackSpec) -> Option<String> {
-    let writes = |member: &&Member| member.mounts.iter().any(|mount| !mount.read_only);
-    if let Some(writer) = members.iter().find(writes) {
-        return Some(format!("service {} has data", writer.service));
-    }
-    stack.services.iter().find_map(|service| {
-        let mut ports = service.endpoint.ports.iter();
-        let mut networks = service.task.networks.iter();
-        let what = if ports.any(|port| port.mode() != PublishMode::Http) {
-            "has a port that the ingress doesn't serve"
-        } else if networks.any(|attachment| attachment.network == "host") {
-            "is on the network of the host"
-        } else if !service.task.container.devices.is_empty() {
-            "has a device"
-        } else {
-            return None;
-        };
-        let name = &service.name[stack.name.len() + 1..];
-        Some(format!("service {name} {what}"))
-    })
 }
 
 impl Origin {
@@ -388,8 +354,6 @@ mod tests {
             ]
         );
         assert_eq!(plan.volumes, ["shop_named".to_owned()].into());
-        assert_eq!(plan.pause.unwrap(), "service db has data");
-        assert_eq!(plan_for(vec![member(&[])], &stack).unwrap().pause, None);
     }
 
     #[test]

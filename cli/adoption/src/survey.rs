@@ -32,7 +32,6 @@ impl Move<'_> {
     /// Plans the move, lets the managers check it, and prints it.
     pub(crate) fn prepare(&self) -> Result<Prepared, Error> {
         let replicas = self.replicas()?;
-        self.refuse_maintenance(&replicas)?;
         let (request, project) = self.frontend.load_project()?;
         let mut stack = self.frontend.load_stack(request)?;
         let images = self.keep_images(&project, &replicas, &mut stack.spec, &mut stack.sources)?;
@@ -47,9 +46,6 @@ impl Move<'_> {
             if source.is_symlink() && source.is_dir() {
                 *source = source.canonicalize().map_err(at(source))?;
             }
-        }
-        if self.stop_first {
-            plan.pause.get_or_insert("of --stop-first".to_owned());
         }
         plan.networks = self.own_networks(&project)?;
         self.check_neighbours(&plan, &data_root)?;
@@ -68,20 +64,6 @@ impl Move<'_> {
             stack,
             images,
         })
-    }
-
-    fn refuse_maintenance(&self, replicas: &[Container]) -> Result<(), Error> {
-        for site in replicas.iter().flat_map(|one| &one.record.spec.http) {
-            if self
-                .engine
-                .sites()
-                .maintenance_page(&site.service)?
-                .is_some()
-            {
-                return Err(Error::InMaintenance(site.service.clone()));
-            }
-        }
-        Ok(())
     }
 
     /// Gives the cluster the images and the read-only files, so that the pause is not spent on
@@ -121,11 +103,8 @@ impl Move<'_> {
 
     /// Returns the folders of this host that are too large to be sent while the project pauses.
     fn large_folders<'p>(&self, plan: &'p Plan) -> Result<Vec<&'p DataCopy>, Error> {
-        let uploads = self.uploads()?;
         let is_large = |copy: &&DataCopy| {
-            matches!(copy.origin, Origin::Files(_))
-                && !copy.source.starts_with(&uploads)
-                && size(copy) > MAX_SENT_BYTES
+            matches!(copy.origin, Origin::Files(_)) && size(copy) > MAX_SENT_BYTES
         };
         Ok(plan.copies.iter().filter(is_large).collect())
     }
@@ -165,9 +144,6 @@ impl Move<'_> {
         let name = &self.name;
         let (one_offs, replicas): (Vec<_>, Vec<_>) =
             (self.runner().containers()?.into_iter()).partition(labels::is_one_off);
-        if let Some(old) = replicas.iter().find(|container| container.is_retired()) {
-            return Err(Error::RetiredContainer(old.name().to_owned()));
-        }
         if let Some(command) = one_offs.first() {
             return Err(Error::OneOffContainer(command.name().to_owned()));
         }
@@ -285,12 +261,7 @@ fn size(copy: &DataCopy) -> u64 {
 
 /// `pushed` are the images that only this host has.
 fn describe(plan: &Plan, pushed: &BTreeSet<Reference>) -> String {
-    let mut lines = vec![match &plan.pause {
-        Some(why) => format!(
-            "it stops before the stack starts, because {why}; requests to its sites wait meanwhile"
-        ),
-        None => "it serves until the stack is ready, and then stops".to_owned(),
-    }];
+    let mut lines = vec!["it stops before the stack starts".to_owned()];
     for volume in &plan.volumes {
         lines.push(format!("volume {volume} stays on this node"));
     }
@@ -305,6 +276,6 @@ fn describe(plan: &Plan, pushed: &BTreeSet<Reference>) -> String {
         lines.push(format!("image {image} is pushed to the cluster"));
     }
     lines.push("files outside volumes and bind mounts are lost, as in an update".to_owned());
-    lines.push("the logs and the history of the project are removed, so no rollback leads to before this move".to_owned());
+    lines.push("the logs of the project are removed".to_owned());
     lines.iter().map(|line| format!("  {line}\n")).collect()
 }

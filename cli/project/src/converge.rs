@@ -7,21 +7,16 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use compose::{Project, Service};
-use engine::{Container, Release, Status};
-use model::http::Site;
+use engine::{Container, Status};
 
-use crate::desired::{self, Template};
+use crate::desired;
 use crate::error::{Error, Result};
-use crate::history::{Deployment, release_of};
 use crate::labels::{self, of_service};
 use crate::options::{Recreate, UpOptions};
 use crate::pre_start::PreStart;
 use crate::replica::{Replica, Rules};
-use crate::rollback::keeps_job;
 use crate::runner::{Runner, try_in_parallel};
-use crate::snapshots::Snapshots;
-use crate::stopping::RestartQueue;
-use crate::{scope, site};
+use crate::scope;
 
 /// One run of `up`.
 pub(crate) struct Run<'a> {
@@ -30,11 +25,6 @@ pub(crate) struct Run<'a> {
     options: &'a UpOptions,
     /// The containers at its beginning.
     existing: Vec<Container>,
-    /// The containers that earlier runs have left in the background.
-    retired: Vec<Container>,
-    /// The deployments before it, unless they can't be read. Recording this one then says why.
-    history: Option<&'a [Deployment]>,
-    pub(crate) snapshots: Snapshots,
     directory: PathBuf,
     /// The result of each service, once it is done: its containers, or `None` if it failed.
     results: BTreeMap<&'a str, OnceLock<Option<Vec<Container>>>>,
@@ -46,23 +36,12 @@ impl<'a> Run<'a> {
         project: &'a Project,
         services: &[&'a Service],
         options: &'a UpOptions,
-        history: Option<&'a [Deployment]>,
-        snapshots: Snapshots,
     ) -> Result<Self> {
-        let (retired, existing) = runner
-            .containers()?
-            .into_iter()
-            .filter(|container| !labels::is_one_off(container))
-            .partition(Container::is_retired);
-
         Ok(Run {
             runner,
             project,
             options,
-            existing,
-            retired,
-            history,
-            snapshots,
+            existing: runner.replicas(&[])?,
             directory: runner.directory(),
             results: services
                 .iter()
@@ -73,46 +52,11 @@ impl<'a> Run<'a> {
 
     /// Brings up a service, and tells those that wait for it.
     pub(crate) fn bring_up(&self, service: &Service) -> Result<()> {
-        let result = if self.options.skips(self.project, service) {
-            self.skip_job(service)
-        } else {
-            self.converge(service)
-        };
+        let result = self.converge(service);
         let containers = result.as_ref().ok().cloned();
         self.results[&*service.name].get_or_init(|| containers);
         result
             .map(drop)
-            .map_err(|error| error.of_service(&service.name))
-    }
-
-    /// Leaves a job out of a rollback, and returns the containers that it keeps.
-    fn skip_job(&self, service: &Service) -> Result<Vec<Container>> {
-        let mut containers = of_service(&self.existing, &service.name);
-        let version = self.options.earlier.get(&service.name);
-        for other in containers.extract_if(.., |container| !keeps_job(container, version)) {
-            self.runner.remove(&other, None, false)?;
-        }
-
-        if !self.options.no_start {
-            let text = "Skipped: a rollback runs no old job";
-            self.runner.tell("Service", &service.name, text);
-            // Its dependents still rely on it to wait for the database.
-            self.pass_gate(service)?;
-        }
-        Ok(containers)
-    }
-
-    pub(crate) fn wait_for_result(&self, service: &Service) -> Result<()> {
-        let runner = self.runner;
-        let containers = self.containers_of(&service.name);
-        runner.wait_for_result(
-            self.project,
-            service,
-            &containers,
-            self.options.wait_timeout,
-        )?;
-        runner
-            .check_old_version(self.project, service, &containers, self.options)
             .map_err(|error| error.of_service(&service.name))
     }
 
@@ -147,28 +91,20 @@ impl<'a> Run<'a> {
             let mut is_open = is_open.lock().unwrap_or_else(PoisonError::into_inner);
             if !*is_open {
                 self.pass_gate(service)?;
-                self.snapshots.copy_ahead(runner, service)?;
                 *is_open = true;
             }
             Ok(())
         };
 
-        let earlier = options.earlier.get(&service.name);
         let rules = Rules {
-            reserve: self.reserve(service, &existing),
-            restarts: RestartQueue::default(),
-            release: self.release(&template, &existing)?,
             template,
             image_volumes,
             is_current: &is_current,
             needs_restart: &|container| self.needs_restart(service, container),
             pass_gate: &pass_gate,
-            finish_snapshots: &|| self.snapshots.finish(runner, service),
             pre_start: PreStart::default(),
-            passed: OnceLock::new(),
             start: !options.no_start,
             keeps_anonymous_volumes: !options.renew_anonymous_volumes,
-            earlier_volumes: earlier.map(|version| &version.anonymous_volumes),
             stop_timeout: options.stop_timeout,
         };
 
@@ -176,43 +112,14 @@ impl<'a> Run<'a> {
         if rules.start && !containers.is_empty() {
             // A service that runs unchanged is still not up if its dependency has failed.
             pass_gate()?;
-            self.check_serves(service, &containers)?;
+            if let Some(paused) = containers
+                .iter()
+                .find(|container| container.state.status == Status::Paused)
+            {
+                return Err(Error::Paused(paused.name().to_owned()));
+            }
         }
         Ok(containers)
-    }
-
-    /// Returns the release that new containers of a service belong to.
-    fn release(&self, template: &Template<'_>, existing: &[Container]) -> Result<Option<Release>> {
-        let first_replica = template.replica(1)?;
-        let unchanged = existing
-            .iter()
-            .find(|old| template.matches(&first_replica, old));
-        if let Some(release) = unchanged.and_then(|old| old.record.spec.release.clone()) {
-            return Ok(Some(release));
-        }
-
-        let name = &template.service.name;
-        let is_recorded = self.options.reason.is_some();
-        Ok(self
-            .history
-            .and_then(|history| release_of(history, name, &first_replica, is_recorded)))
-    }
-
-    /// Returns the ID of the container that `keep-old` keeps in reserve, and for how long.
-    fn reserve<'c>(
-        &self,
-        service: &Service,
-        existing: &'c [Container],
-    ) -> Option<(&'c str, Duration)> {
-        // The version that a rollback leaves has failed.
-        if self.options.earlier.contains_key(&service.name) || self.options.no_start {
-            return None;
-        }
-
-        let keep_old = Site::served(&service.spec).first()?.rules.keep_old?;
-        let replicas = self.options.replicas(service) as usize;
-        let replaced_last = existing.iter().take(replicas).next_back()?;
-        Some((replaced_last.id(), keep_old))
     }
 
     /// Creates, replaces and removes replicas, and returns their containers by number.
@@ -248,21 +155,10 @@ impl<'a> Run<'a> {
             .filter(|container| !numbers.contains(&labels::number(container)))
             .collect();
 
-        let replaces_any = replicas.iter().any(Replica::needs_update);
-        let stops_any = replaces_any || !surplus.is_empty();
-        let ends_reserve = replaces_any || count == 0;
-        runner.remove_retired(&of_service(&self.retired, &service.name), ends_reserve)?;
-
-        let update = || -> Result<Vec<Container>> {
-            let containers = runner.roll_out(service.spec.update_config(), replicas)?;
-            try_in_parallel(surplus, |container| self.remove_surplus(container))?;
-            Ok(containers)
-        };
-        let mut containers = if stops_any {
-            runner.counting_requests(self.project, &service.name, update)?
-        } else {
-            update()?
-        };
+        let mut containers = try_in_parallel(replicas, Replica::converge)?;
+        try_in_parallel(surplus, |container| {
+            runner.remove(container, self.options.stop_timeout, false)
+        })?;
 
         containers.sort_by_key(labels::number);
         Ok(containers)
@@ -275,33 +171,6 @@ impl<'a> Run<'a> {
         } else {
             options.replicas(service)
         }
-    }
-
-    fn remove_surplus(&self, container: &Container) -> Result<()> {
-        let timeout = self.options.stop_timeout;
-        if self.runner.retire(container, timeout)? {
-            self.runner.remove(container, timeout, false)?;
-        }
-        Ok(())
-    }
-
-    /// Fails if a container of a service is paused, or if the ingress can't serve its site.
-    fn check_serves(&self, service: &Service, containers: &[Container]) -> Result<()> {
-        for container in containers {
-            if container.state.status == Status::Paused {
-                return Err(Error::Paused(container.name().to_owned()));
-            }
-        }
-
-        if Site::is_served(&service.spec) {
-            let site = site::name(self.project, service);
-            for problem in self.runner.engine.sites().sync()? {
-                if problem.kind == diagnosis::Kind::Site && problem.concerns(&site) {
-                    return Err(Error::NotReady(problem.to_string()));
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Waits for the conditions of those dependencies that are part of this `up`.
@@ -374,9 +243,6 @@ impl Runner<'_> {
     pub fn wait_for_dependencies(&self, project: &Project, service: &Service) -> Result<()> {
         let existing = self.replicas(&[])?;
         let run = Run {
-            history: None,
-            snapshots: Snapshots::default(),
-            retired: Vec::new(),
             runner: self,
             project,
             options: &UpOptions::default(),

@@ -12,8 +12,7 @@ use crate::lifecycle::{DownOptions, members};
 use crate::options::{Recreate, UpOptions};
 use crate::runner::{Runner, is_active};
 use crate::scope::{self, Member, Selection, Verb};
-use crate::snapshots::Snapshots;
-use crate::{desired, labels, resources, rollback};
+use crate::{desired, labels, resources};
 
 impl Runner<'_> {
     /// Reports what [`Runner::up`] would do with the images that this host has now. Returns whether
@@ -31,26 +30,7 @@ impl Runner<'_> {
         };
         self.check(project, services, options)?;
         self.outdated_writers(project, services, options)?;
-        let snapshots = Snapshots::plan(self, project, services, options)?;
-        snapshots.make_room(self, true)?;
-        for (volume, service) in snapshots.volumes() {
-            change(
-                "Volume",
-                &volume.name,
-                &format!("Would get a snapshot before {service} starts"),
-            );
-        }
-        for (volume, loss) in options
-            .rollback
-            .iter()
-            .flat_map(rollback::RollbackTarget::losses)
-        {
-            change(
-                "Volume",
-                &volume,
-                &format!("Would be restored while all services are stopped, which {loss}"),
-            );
-        }
+
         let networks = self.engine.networks().list()?;
         let volumes = self.engine.volumes().list()?;
         let networks = project
@@ -90,20 +70,6 @@ impl Runner<'_> {
     ) -> Result<()> {
         let all = self.replicas(&[])?;
         let existing = of_service(&all, &service.name);
-        if options.skips(project, service) {
-            let version = options.earlier.get(&service.name);
-            for other in existing
-                .iter()
-                .filter(|one| !rollback::keeps_job(one, version))
-            {
-                change(
-                    "Container",
-                    other.name(),
-                    "Would be removed, and not run again",
-                );
-            }
-            return Ok(());
-        }
         let outdated = self.outdated(project, service, &all, &options.recreate)?;
         let numbers = scope::replica_numbers(&outdated, options.replicas(service));
         for container in &existing {

@@ -3,8 +3,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use orchestrator::release::{Refusal, TURN_OFF};
-
 /// The result of this crate's functions.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -14,15 +12,6 @@ pub enum Error {
     /// The engine failed.
     #[error(transparent)]
     Engine(#[from] engine::Error),
-    /// Its site can't be served.
-    #[error(transparent)]
-    Site(#[from] sites::Error),
-    /// Its data can't be copied or returned.
-    #[error(transparent)]
-    Data(#[from] Refusal),
-    /// The snapshot before a release failed, for this reason.
-    #[error("the snapshot before the release has failed: {0}; {TURN_OFF}")]
-    Snapshot(String),
     /// Something failed for one service.
     #[error("service {name}")]
     Service {
@@ -31,9 +20,6 @@ pub enum Error {
         /// The error that occurred.
         source: Box<Error>,
     },
-    /// An automatic update has met another change of the project.
-    #[error("the project doesn't run as it was last deployed, or has just changed")]
-    Changed,
     /// The files and the command line ask for something that can't be done.
     #[error("{0}")]
     Invalid(String),
@@ -49,34 +35,6 @@ pub enum Error {
     /// The command of a hook failed.
     #[error("hook {0}")]
     Hook(String),
-    /// A new container failed, and the one that it was to replace keeps running.
-    #[error("{old} keeps running, because its replacement failed")]
-    NotReplaced {
-        /// The name of the old container.
-        old: String,
-        /// Why the new one failed.
-        source: Box<Error>,
-    },
-    /// A new container failed, and the one that was stopped for it runs again.
-    #[error("{old} was started again, because its replacement failed")]
-    Returned {
-        /// The name of the old container.
-        old: String,
-        /// Why the new one failed.
-        source: Box<Error>,
-    },
-    /// A new container failed, and so did the restart of the one that was stopped for it.
-    #[error(
-        "{old} is down: it was stopped and can't be started again ({restart}), and its replacement failed"
-    )]
-    Down {
-        /// The name of the old container.
-        old: String,
-        /// Why it can't be started.
-        restart: String,
-        /// Why the new one failed.
-        source: Box<Error>,
-    },
     /// The caller cancelled the command.
     #[error("interrupted")]
     Cancelled,

@@ -4,13 +4,12 @@
 //! pulled itself, or that a person has pulled, built or tagged, but not another project's pull.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use compose::Service;
-use engine::{Container, ErrorKind, MountKind};
+use engine::MountKind;
 use model::MountSpec;
 
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::labels;
 use crate::runner::Runner;
 
@@ -74,44 +73,4 @@ impl Runner<'_> {
             });
         Ok(found)
     }
-
-    /// Gives a service the images with these IDs, also if their names now mean others.
-    pub(crate) fn use_images(
-        &self,
-        service: &mut Service,
-        own: &str,
-        mounted: &BTreeMap<PathBuf, String>,
-    ) -> Result<()> {
-        let container = &mut service.spec.task.container;
-        self.require_earlier(&service.name, &container.image, own)?;
-        service.host.image_id = Some(own.to_owned());
-
-        for mount in &mut container.mounts {
-            let target = spec::mount::normal(mount.target.as_ref());
-            if let Some(id) = mounted.get(&target) {
-                self.require_earlier(&service.name, &mount.source, id)?;
-                mount.source.clone_from(id);
-            }
-        }
-        Ok(())
-    }
-
-    fn require_earlier(&self, service: &str, name: &str, id: &str) -> Result<()> {
-        match self.engine.images().get(id) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Err(Error::Invalid(format!(
-                "service {service} ran a version of image {name} that has been removed since ({id:.19}); pull or build that again, and use `minictl up`"
-            ))),
-            found => Ok(found.map(drop)?),
-        }
-    }
-}
-
-/// Returns the IDs of the images that a container mounts, by their targets.
-pub(crate) fn mounted_by(container: &Container) -> BTreeMap<PathBuf, String> {
-    container
-        .record
-        .mounts
-        .iter()
-        .filter_map(|mount| Some((mount.target.clone(), mount.image_id()?.to_owned())))
-        .collect()
 }

@@ -27,14 +27,6 @@ impl Runner<'_> {
     }
 }
 
-/// Returns the anonymous volumes of a container.
-pub(crate) fn anonymous_volumes(container: &Container) -> Vec<Inherited> {
-    let volumes = container.record.mounts.iter().filter_map(same_volume);
-    volumes
-        .filter(|(name, _)| own_volumes(container).any(|own| own == name))
-        .collect()
-}
-
 /// The anonymous volumes that were created for a container or its predecessors. Volumes that it
 /// mounts by name are left out.
 pub fn own_volumes(container: &Container) -> impl Iterator<Item = &str> {

@@ -18,12 +18,8 @@ pub(crate) const NUMBER: &str = service_container::NUMBER_LABEL;
 pub(crate) const ONE_OFF: &str = service_container::ONE_OFF_LABEL;
 /// The hash of the configuration that a container or network was created with.
 pub(crate) const HASH: &str = service_container::HASH_LABEL;
-/// The ID of the image.
-pub(crate) const IMAGE: &str = service_container::IMAGE_LABEL;
 /// The name that the files have for the image, if the container was created from its ID.
 pub(crate) const IMAGE_NAME: &str = "mini.compose.image-name";
-/// A digest of the writable files that were sent over ssh, so that an edit replaces the container.
-pub const SENT_FILES: &str = "mini.compose.sent-files";
 /// `SERVICE:CONDITION:RESTART`, separated by commas.
 pub const DEPENDS_ON: &str = engine::COMPOSE_DEPENDS_ON_LABEL;
 /// The ID of the container that this one was created to replace.
@@ -37,8 +33,6 @@ pub(crate) const VOLUME: &str = "com.docker.compose.volume";
 pub(crate) const OPTIONAL: &str = "mini.compose.optional";
 /// The anonymous volumes that a container has taken over from its predecessor, separated by commas.
 pub(crate) const INHERITED: &str = "mini.compose.inherited-volumes";
-/// `true` if the predecessor was running, so that it is started again if this container can't be.
-pub(crate) const REPLACES_ACTIVE: &str = "mini.compose.replaces-active";
 /// Digests of the secrets and configs that are mounted from their own files.
 pub(crate) const MOUNTED_FILES: &str = "mini.compose.mounted-files";
 /// The kind of hook that a container was created for.

@@ -14,7 +14,6 @@ use crate::labels::of_service;
 use crate::pre_start::PreStart;
 use crate::runner::{Runner, has_files, is_active, try_in_parallel};
 use crate::scope::{self, Graph, Member, RemoveImages, Scope, Selection, Verb};
-use crate::stopping::RestartQueue;
 use crate::{desired, labels};
 
 /// Options of [`Runner::down`].
@@ -61,7 +60,7 @@ impl Runner<'_> {
         self.remove_hook_containers(|service| scope.services.contains_key(service))?;
         self.stop(files, &containers, options.stop_timeout)?;
         // A project must be removable from a disk that is full.
-        if let Err(error) = self.leave_volumes(&containers) {
+        if let Err(error) = self.remember_volume_groups(&containers) {
             self.warn(&sys::error::chain(&error));
         }
         let (own, orphans): (Vec<_>, Vec<_>) =
@@ -69,7 +68,6 @@ impl Runner<'_> {
         self.remove_all(&orphans, false)?;
         self.remove_all(&own, options.volumes)?;
         self.remove_unused_files()?;
-        self.forget_history_if_gone()?;
         self.remove_networks(&scope, &options.external)?;
         if options.volumes {
             self.remove_volumes(&scope, &options.external)?;
@@ -90,6 +88,17 @@ impl Runner<'_> {
                     "Kept, its service is not enabled"
                 };
                 self.tell("Container", left.name(), text);
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the volumes of containers that are about to be removed remember which of them belong
+    /// together, so that `volume restore --all` finds them afterwards.
+    fn remember_volume_groups(&self, containers: &[Container]) -> Result<()> {
+        for container in containers {
+            for volume in self.engine.volumes().written_by(&container.record)? {
+                self.engine.copies().remember_group(&volume)?;
             }
         }
         Ok(())
@@ -122,9 +131,7 @@ impl Runner<'_> {
         timeout: Option<Duration>,
     ) -> Result<()> {
         let lock = self.lock()?;
-        self.refuse_half_rollback()?;
         let containers = self.start_locked(selection, timeout)?;
-        self.catch_up(timeout)?;
         drop(lock);
 
         let names: BTreeSet<&str> = containers.iter().map(labels::service).collect();
@@ -134,13 +141,12 @@ impl Runner<'_> {
     }
 
     /// Starts services and their dependencies, and returns their containers.
-    pub(crate) fn start_locked(
+    fn start_locked(
         &self,
         selection: &Selection,
         timeout: Option<Duration>,
     ) -> Result<Vec<Container>> {
-        let (scope, mut containers) = self.scope(Verb::Start, selection)?;
-        containers.retain(|container| !container.is_retired());
+        let (scope, containers) = self.scope(Verb::Start, selection)?;
         if containers.is_empty() && !(scope.services.is_empty() && selection.files.is_some()) {
             return Err(Error::NothingToStart);
         }
@@ -183,18 +189,12 @@ impl Runner<'_> {
         timeout: Option<i64>,
     ) -> Result<()> {
         let _lock = self.lock()?;
-        self.refuse_half_rollback()?;
         let verb = if dependents {
             Verb::Restart
         } else {
             Verb::Stop
         };
-        let (scope, mut containers) = self.scope(verb, selection)?;
-        containers.retain(|container| !container.is_retired());
-        let turns: BTreeMap<&str, RestartQueue> = containers
-            .iter()
-            .map(|container| (labels::service(container), RestartQueue::default()))
-            .collect();
+        let (scope, containers) = self.scope(verb, selection)?;
         self.in_order(
             selection,
             &scope.services,
@@ -202,12 +202,11 @@ impl Runner<'_> {
             |on| on.restart,
             None,
             |container| {
-                self.restart_container(container, &turns[labels::service(container)], timeout)?;
+                self.restart_container(container, timeout)?;
                 self.tell("Container", container.name(), "Restarted");
                 Ok(())
             },
-        )?;
-        self.catch_up(None)
+        )
     }
 
     /// Calls `work` for each container, after its dependencies among `services`. Those that
@@ -228,10 +227,7 @@ impl Runner<'_> {
                 .iter()
                 .filter(|one| labels::service(one) == on.service);
             let others: Vec<Container> = others.cloned().collect();
-            if others.is_empty()
-                && other.is_some_and(|one| desired::replicas(one) > 0)
-                && !self.was_left_out(&on.service)?
-            {
+            if others.is_empty() && other.is_some_and(|one| desired::replicas(one) > 0) {
                 return self.dependency_failed(
                     service,
                     on,

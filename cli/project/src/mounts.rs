@@ -25,7 +25,7 @@ impl Runner<'_> {
     ) -> Result<()> {
         self.warn_of_renamed_volumes(project, services)?;
         let mut containers = self.engine.containers().list(true)?;
-        containers.retain(|container| labels::number(container) > 0 && !container.is_retired());
+        containers.retain(|container| labels::number(container) > 0);
         let (own, others): (Vec<_>, Vec<_>) = containers
             .into_iter()
             .partition(|container| labels::get(container, labels::PROJECT) == self.name);

@@ -11,9 +11,7 @@ use spec::restart::RestartPolicy;
 
 use crate::error::Result;
 use crate::labels::of_service;
-use crate::options::UpOptions;
 use crate::runner::Runner;
-use crate::snapshots::Snapshots;
 use crate::{desired, labels};
 
 impl Runner<'_> {
@@ -30,11 +28,6 @@ impl Runner<'_> {
         let _lock = self.lock()?;
         self.check_mounts(project, &[service], false)?;
         self.prepare(project, &[service])?;
-        if project.is_awaited_job(&service.name) {
-            let snapshots = Snapshots::plan(self, project, &[service], &UpOptions::default())?;
-            snapshots.make_room(self, false)?;
-            snapshots.finish(self, service)?;
-        }
 
         let directory = self.directory();
         let existing = self.replicas(&[])?;
@@ -47,14 +40,15 @@ impl Runner<'_> {
         let of_replica = spec.name.replace(name);
         for network in &mut spec.networks {
             if let NetworkAttach::Network(endpoint) = network {
-                (endpoint.ip, endpoint.mac) = (None, None);
+                endpoint.ip = None;
+                endpoint.mac = None;
                 endpoint
                     .aliases
                     .retain(|alias| Some(alias) != of_replica.as_ref());
             }
         }
-        (spec.restart, spec.port_group) = (RestartPolicy::No, None);
-        (spec.mac_address, spec.http) = (None, None);
+        spec.restart = RestartPolicy::No;
+        spec.mac_address = None;
         spec.pre_start.clear();
         let labels = &mut spec.container.labels;
         labels.insert(labels::ONE_OFF.to_owned(), "True".to_owned());

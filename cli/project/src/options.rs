@@ -1,22 +1,15 @@
-//! The options of `up`, which a rollback and a plan have too.
+//! The options of `up`, which a plan has too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use compose::{Project, Service};
+use compose::Service;
 
 use crate::desired;
-use crate::history::Versions;
-use crate::rollback::{RollbackTarget, is_skipped};
 
 /// Options of [`Runner::up`](crate::Runner::up).
 #[derive(Clone, Debug, Default)]
 pub struct UpOptions {
-    /// The command, as the history shows it; `None` if this is not recorded as a deployment.
-    pub reason: Option<String>,
-    /// The number of the newest deployment when the project was read from the history. If another
-    /// one has come since, nothing is done.
-    pub based_on: Option<u64>,
     /// Numbers of replicas that replace those in the files, by service.
     pub scale: BTreeMap<String, u64>,
     /// Leave the other services as many replicas as they have, if they have any.
@@ -29,10 +22,6 @@ pub struct UpOptions {
     pub no_start: bool,
     /// Give new containers empty anonymous volumes, not those of their predecessors.
     pub renew_anonymous_volumes: bool,
-    /// The deployment that it returns to, if it is a rollback.
-    pub rollback: Option<RollbackTarget>,
-    /// The versions that a rollback returns to. New containers get their anonymous volumes.
-    pub earlier: Versions,
     /// Remove the containers of services that are not in the files.
     pub remove_orphans: bool,
     /// Return only when all containers are healthy, run without a health check, or have exited
@@ -57,11 +46,6 @@ pub enum Recreate {
 }
 
 impl UpOptions {
-    /// Whether this is a rollback that leaves a job out.
-    pub(crate) fn skips(&self, project: &Project, service: &Service) -> bool {
-        self.rollback.is_some() && is_skipped(project, service)
-    }
-
     pub(crate) fn replicas(&self, service: &Service) -> u64 {
         let scaled = self.scale.get(&service.name).copied();
         scaled.unwrap_or_else(|| desired::replicas(service))

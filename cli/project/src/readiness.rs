@@ -8,7 +8,7 @@ pub(crate) use orchestrator::rollout::trial::Verdict;
 
 /// A container that has been restarted this often is not waited for any longer. With the back-off,
 /// that takes about half a minute.
-pub(crate) const MAX_RESTARTS: u32 = 8;
+const MAX_RESTARTS: u32 = 8;
 
 /// How long a container without a health check must have run for `up --wait`. Docker Compose takes
 /// its first look after the same time.
@@ -81,15 +81,6 @@ pub(crate) fn of_service(verdicts: &[(&str, Verdict)], required: u64) -> Verdict
     } else {
         Verdict::Failed(failed.join("; "))
     }
-}
-
-/// Whether a new container runs, has never been restarted, and passes its health check if it has
-/// one.
-pub(crate) fn of_successor(state: &State) -> Verdict {
-    if state.status != Status::Running || state.restart_count() > 0 {
-        return Verdict::Failed(exit(state));
-    }
-    health(state).unwrap_or(Verdict::Ready)
 }
 
 fn health(state: &State) -> Option<Verdict> {
@@ -200,19 +191,5 @@ mod tests {
             of_service(&verdicts, 3),
             Verdict::Failed("c exited".to_owned())
         );
-    }
-
-    #[test]
-    fn a_successor_must_run_without_a_restart() {
-        for (text, expected) in [
-            ("running", 'R'),
-            ("running healthy", 'R'),
-            ("running starting", 'W'),
-            ("running unhealthy", 'F'),
-            ("restarting 1 1", 'F'),
-            ("exited 0", 'F'),
-        ] {
-            assert_eq!(letter(&of_successor(&state(text))), expected, "{text}");
-        }
     }
 }

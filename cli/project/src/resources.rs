@@ -7,10 +7,7 @@ use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::Path;
 
 use compose::{Project, Service};
-use engine::copies::BackupSchedule;
 use engine::{ErrorKind, MountKind, NetworkSpec};
-use model::volume::BackupPolicy;
-use model::{MountSpec, MountedFile};
 use spec::network_driver::DriverOptions;
 use spec::volume::VolumeSpec;
 use sys::files::{Draft, Durable};
@@ -19,7 +16,6 @@ use crate::desired::{self, File};
 use crate::error::{Error, Result};
 use crate::labels;
 use crate::runner::Runner;
-use crate::site;
 
 impl Runner<'_> {
     /// Creates what these services need, unless it exists.
@@ -37,31 +33,12 @@ impl Runner<'_> {
                 .filter(|one| one.external == external)
             {
                 self.ensure_volume(volume)?;
-                self.schedule_backups(project, &volume.name, volume.backup.as_ref())?;
             }
         }
-        self.prepare_directories(project, services)?;
+
         let directory = self.directory();
         let salt = self.salt(project)?;
         for service in services {
-            for (name, path) in site::of(project, service, &directory, &salt)
-                .into_iter()
-                .flat_map(|site| site.secrets)
-            {
-                let mounted = MountedFile {
-                    target: path.clone(),
-                    uid: 0,
-                    gid: 0,
-                    mode: 0o400,
-                };
-                let file = File {
-                    data: site::secret(project, &name)?,
-                    name,
-                    mounted,
-                    original: None,
-                };
-                write(&directory, &path, &file).map_err(Error::io("write", &path))?;
-            }
             for reader in service.with_hooks() {
                 for file in desired::files(project, reader, &salt)? {
                     let path = directory.join(&file.name);
@@ -159,7 +136,6 @@ impl Runner<'_> {
             name,
             external,
             spec,
-            backup: _,
         } = volume;
         match self.engine.volumes().get(name) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -196,84 +172,6 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Creates the volumes that stand for bind mounts with `x-backup`, and ends the backups of
-    /// those that these services mount without it now.
-    fn prepare_directories(&self, project: &Project, services: &[&Service]) -> Result<()> {
-        for service in services {
-            let mounts = service.spec.task.container.mounts.iter();
-            for (name, mut spec) in mounts.filter_map(MountSpec::volume_for_directory) {
-                spec.labels.remove(model::STACK_LABEL);
-                let key = project.short_name(name);
-                spec.labels = self.labelled(&spec.labels, labels::VOLUME, key);
-                self.engine.volumes().ensure_for_directory(name, &spec)?;
-                let mut policies = service.spec.volumes.iter();
-                let policy = policies.find(|policy| policy.source == name);
-                let backup = policy.and_then(|policy| policy.backup.as_ref());
-                self.schedule_backups(project, name, backup)?;
-            }
-        }
-        let all = project.services.iter();
-        let policies: Vec<_> = all.flat_map(|service| &service.spec.volumes).collect();
-        let mounts = services
-            .iter()
-            .flat_map(|service| &service.spec.task.container.mounts);
-        let mounted: Vec<String> = mounts.filter_map(MountSpec::local_source).collect();
-        for volume in self.engine.volumes().list()? {
-            let directory = volume.directory();
-            let is_mounted = mounted
-                .iter()
-                .any(|path| Some(Path::new(path)) == directory);
-            // A service of another profile may still want them.
-            if is_mounted
-                && project.disabled.is_empty()
-                && policies.iter().all(|policy| policy.source != volume.name)
-            {
-                self.schedule_backups(project, &volume.name, None)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// The schedule of a volume that another project has made is never removed.
-    fn schedule_backups(
-        &self,
-        project: &Project,
-        name: &str,
-        policy: Option<&BackupPolicy>,
-    ) -> Result<()> {
-        let schedule = policy.and_then(|policy| {
-            let mut secrets = project.secrets.iter();
-            let secret = secrets.find(|secret| secret.name == policy.secret)?;
-            Some(BackupSchedule {
-                destination: policy.destination(secret),
-                plan: policy.plan(),
-                project: self.name.to_owned(),
-            })
-        });
-        let stored = self.engine.volumes().get(name)?;
-        if schedule.is_none() {
-            if !self.owns(&stored.labels)
-                || matches!(self.engine.backups().scheduled(&stored), Ok(None))
-            {
-                return Ok(());
-            }
-            self.warn(&format!(
-                "volume {name} has no `x-backup` any more, so its backups end"
-            ));
-        }
-        Ok(self.engine.backups().schedule(&stored, schedule)?)
-    }
-
-    /// Names the mounts that the backups of a service's volumes leave out. Only its container shows
-    /// those that the image declares.
-    pub(crate) fn warn_of_left_out_mounts(&self, service: &str, container: &engine::Container) {
-        match self.engine.backups().left_out(&container.record) {
-            Ok(None) => {}
-            Ok(Some(left_out)) => self.warn(&format!("service {service}: {left_out}")),
-            Err(error) => self.warn(&sys::error::chain(&error)),
-        }
-    }
-
     fn labelled(&self, given: &Labels, label: &str, key: &str) -> Labels {
         let mut labels = given.clone();
         labels.insert(labels::PROJECT.to_owned(), self.name.to_owned());
@@ -302,17 +200,11 @@ impl Runner<'_> {
         }
         let containers = self.containers()?;
         let mounts = containers.iter().flat_map(|one| &one.record.mounts);
-        let sites = containers.iter().flat_map(|one| &one.record.spec.http);
         let used: BTreeSet<&Path> = mounts
             .filter_map(|mount| match &mount.kind {
                 MountKind::Bind { source, .. } => Some(source.as_path()),
                 _ => None,
             })
-            .chain(
-                sites
-                    .flat_map(|site| site.secrets.values())
-                    .map(|path| path.as_path()),
-            )
             .collect();
         for name in sys::files::names(&directory).map_err(Error::io("list", &directory))? {
             let path = directory.join(name);

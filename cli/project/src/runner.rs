@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -19,8 +19,7 @@ use crate::readiness::{self, Verdict};
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
 /// A wait is reported when it has taken this long.
 const NOTICEABLE: Duration = Duration::from_millis(500);
-/// How many lines of a failed container's log an error shows. A failed replacement is removed with
-/// its log, so a stack trace must fit.
+/// How many lines of a failed container's log an error shows. A stack trace should fit.
 const LAST_LINES: u64 = 50;
 
 /// Something that a person should be told. Events come from several threads.
@@ -44,8 +43,6 @@ pub struct Runner<'a> {
     pub(crate) engine: &'a Engine,
     pub(crate) name: &'a str,
     report: &'a (dyn Fn(Event<'_>) + Sync),
-    /// The number of servers that are down because their old container has stopped first.
-    pub(crate) outages: AtomicUsize,
     is_cancelled: AtomicBool,
     pub(crate) has_failed_hook: AtomicBool,
 }
@@ -53,12 +50,6 @@ pub struct Runner<'a> {
 /// Whether a container runs, is paused, or is about to be restarted.
 pub fn is_active(container: &Container) -> bool {
     !matches!(container.state.status, Status::Created | Status::Exited)
-}
-
-/// Whether a container has exited with 0 by itself.
-pub(crate) fn has_completed(container: &Container) -> bool {
-    let state = &container.state;
-    !is_active(container) && state.exit_code == Some(0) && !state.stopped && !state.stopped_by_host
 }
 
 /// Returns the time since the last start of a container. It is endless if the clock was set back.
@@ -78,7 +69,6 @@ impl<'a> Runner<'a> {
             engine,
             name,
             report,
-            outages: AtomicUsize::new(0),
             is_cancelled: AtomicBool::new(false),
             has_failed_hook: AtomicBool::new(false),
         }
@@ -96,7 +86,7 @@ impl<'a> Runner<'a> {
     }
 
     /// The containers of the project, also stopped ones and those of `compose run`; sorted by
-    /// service, number and age, with retired ones last in their service.
+    /// service, number and age.
     pub fn containers(&self) -> Result<Vec<Container>> {
         let mut all = self.engine.containers().list(true)?;
         all.retain(|one| {
@@ -107,22 +97,17 @@ impl<'a> Runner<'a> {
         });
         all.sort_by_cached_key(|one| {
             let service = labels::service(one).to_owned();
-            (
-                service,
-                one.is_retired(),
-                labels::number(one),
-                one.record.created,
-            )
+            (service, labels::number(one), one.record.created)
         });
         Ok(all)
     }
 
-    /// The containers of these services or of all, without retired ones and those of `compose run`.
+    /// The containers of these services or of all, without those of `compose run`.
     pub fn replicas(&self, services: &[String]) -> Result<Vec<Container>> {
         let mut all = self.containers()?;
         all.retain(|one| {
             let is_named = services.iter().any(|name| name == labels::service(one));
-            !labels::is_one_off(one) && !one.is_retired() && (services.is_empty() || is_named)
+            !labels::is_one_off(one) && (services.is_empty() || is_named)
         });
         Ok(all)
     }

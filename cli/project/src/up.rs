@@ -7,18 +7,15 @@ use std::time::{Duration, Instant};
 
 use compose::{Project, Service};
 use engine::{Container, State};
-use model::http::Site;
 use orchestrator::rollout::DEFAULT_MONITOR;
 use sys::parallel::in_parallel;
 
 use crate::converge::Run;
 use crate::desired::{self, Template};
 use crate::error::{Error, Result};
-use crate::history::{Deployment, Entry};
 use crate::options::{Recreate, UpOptions};
+use crate::readiness;
 use crate::runner::{Runner, age, try_in_parallel};
-use crate::snapshots::{Snapshots, expire_snapshots};
-use crate::{readiness, site};
 
 impl Runner<'_> {
     /// Creates, replaces, starts and removes containers until `services` of the project are as its
@@ -34,79 +31,22 @@ impl Runner<'_> {
         options: &UpOptions,
     ) -> Result<Vec<Container>, Vec<Error>> {
         let lock = self.lock().map_err(|error| vec![error])?;
-        self.forget_history_if_gone().map_err(|error| vec![error])?;
-        let history = self.history().ok();
-        let newest = history.iter().flatten().next().map(|known| known.number);
-        if options.based_on.is_some() && options.based_on != newest {
-            return Err(vec![Error::Changed]);
-        }
-
-        let began = jiff::Timestamp::now();
-        let (snapshots, mut entry) = self
-            .begin(project, services, options, history.as_deref())
+        self.begin(project, services, options)
             .map_err(|error| vec![error])?;
-        entry.began = Some(began);
 
-        let run = Run::new(
-            self,
-            project,
-            services,
-            options,
-            history.as_deref(),
-            snapshots,
-        )
-        .map_err(|error| vec![error])?;
+        let run = Run::new(self, project, services, options).map_err(|error| vec![error])?;
         let mut results = in_parallel(services, |service| run.bring_up(service));
         results.push(self.remove_unused_files());
-
-        let is_rollback = options.rollback.is_some();
-        if !is_rollback && !options.no_start && results.iter().all(Result::is_ok) {
-            results.push(self.repeat_undone_jobs(options.wait_timeout));
-        }
-
-        entry.touches_data |= run.snapshots.has_taken_any();
-        let recorded = options.reason.as_ref().and_then(|reason| {
-            let error = results.iter().find_map(|result| result.as_ref().err());
-            self.warn_if_unrecorded(self.record(project, services, reason, error, entry))?
-        });
-
-        // After a rollback that has failed, the data still belongs to the version that runs.
-        if let Some(newest) = recorded.iter().chain(history.iter().flatten()).next()
-            && (!is_rollback || newest.error.is_none())
-        {
-            self.note_deployment(newest, is_rollback);
-        }
         drop(lock);
 
-        for service in services {
-            if let Some(container) = run.containers_of(&service.name).first() {
-                self.warn_of_left_out_mounts(&service.name, container);
-            }
-        }
-
         if options.wait && results.iter().all(Result::is_ok) {
-            results = in_parallel(services, |service| run.wait_for_result(service));
-            let error = results.iter().find_map(|result| result.as_ref().err());
-            if let (Some(deployment), Some(error)) = (recorded, error) {
-                self.warn_if_unrecorded(self.record_failure(deployment, error));
-            }
+            results = in_parallel(services, |service| {
+                let containers = run.containers_of(&service.name);
+                self.wait_for_result(project, service, &containers, options.wait_timeout)
+            });
         }
 
         let errors: Vec<Error> = results.into_iter().filter_map(Result::err).collect();
-        if entry.touches_data || is_rollback {
-            let advised = if is_rollback || !errors.is_empty() {
-                self.advise_on_data(services, is_rollback)
-            } else {
-                Ok(())
-            };
-            if let Err(error) = advised.and_then(|()| expire_snapshots(self.engine)) {
-                let why = sys::error::chain(&error);
-                self.warn(&format!(
-                    "the snapshots of earlier releases can't be checked: {why}"
-                ));
-            }
-        }
-
         if errors.is_empty() {
             let own = services
                 .iter()
@@ -117,31 +57,12 @@ impl Runner<'_> {
         }
     }
 
-    /// The containers are as they are, whether the history says so or not.
-    pub(crate) fn warn_if_unrecorded<T>(&self, recorded: Result<T>) -> Option<T> {
-        let warn = |error: &Error| {
-            let why = sys::error::chain(error);
-            self.warn(&format!("the history lacks this deployment: {why}"));
-        };
-        recorded.inspect_err(warn).ok()
-    }
-
-    /// Checks the request, deals with orphans, and creates networks, volumes and files. Returns the
-    /// snapshots that are due, and the beginning of the record.
-    fn begin(
-        &self,
-        project: &Project,
-        services: &[&Service],
-        options: &UpOptions,
-        history: Option<&[Deployment]>,
-    ) -> Result<(Snapshots, Entry)> {
+    /// Checks the request, deals with orphans, and creates networks, volumes and files.
+    fn begin(&self, project: &Project, services: &[&Service], options: &UpOptions) -> Result<()> {
         self.check(project, services, options)?;
         let outdated = self.outdated_writers(project, services, options)?;
-        let snapshots = Snapshots::plan(self, project, services, options)?;
-        snapshots.make_room(self, false)?;
         // This comes first, so that nothing is removed if an external volume is missing.
         self.prepare(project, services)?;
-        let entry = self.begin_rollback(project, services, options)?;
 
         let existing = self.containers()?;
         let orphans = self.orphans(project, &existing, options.remove_orphans);
@@ -157,45 +78,7 @@ impl Runner<'_> {
             self.stop_container(writer, options.stop_timeout)
         })?;
         let changed = self.changed_networks(project, services, options)?;
-        self.recreate_networks(project, &changed, options.stop_timeout)?;
-
-        if let Some(target) = &options.rollback {
-            if !target.restores.is_empty() {
-                // The volumes are about to be the only copy of the old data. If this command is
-                // killed then, no container of the newer version must be left to be started.
-                self.replace_without_starting(project, services, options, history)?;
-                self.return_data(&target.restores)?;
-            }
-            self.return_sent_files(project)?;
-            // The next `up` must not return to a pulled image by itself.
-            engine::RequestedUpdates::of(self.engine.config(), self.name).withdraw(|_| true)?;
-        }
-        Ok((snapshots, entry))
-    }
-
-    fn replace_without_starting(
-        &self,
-        project: &Project,
-        services: &[&Service],
-        options: &UpOptions,
-        history: Option<&[Deployment]>,
-    ) -> Result<()> {
-        let options = UpOptions {
-            no_start: true,
-            ..options.clone()
-        };
-        let run = Run::new(
-            self,
-            project,
-            services,
-            &options,
-            history,
-            Snapshots::default(),
-        )?;
-
-        in_parallel(services, |service| run.bring_up(service))
-            .into_iter()
-            .collect()
+        self.recreate_networks(project, &changed, options.stop_timeout)
     }
 
     pub(crate) fn check(
@@ -220,14 +103,6 @@ impl Runner<'_> {
         for service in services {
             let checked = desired::check_replicas(service, options.replicas(service));
             checked.map_err(|error| error.of_service(&service.name))?;
-
-            let wanted = Site::served(&service.spec);
-            if !wanted.is_empty() {
-                sites::check(self.engine, self.name, &wanted, |name| {
-                    site::secret(project, name).ok()
-                })
-                .map_err(|error| Error::from(error).of_service(&service.name))?;
-            }
         }
 
         self.check_mounts(project, services, options.recreate != Recreate::Never)

@@ -12,7 +12,6 @@ use compose::{FileSystem, PathKind};
 use registries::auth::CredentialSource;
 
 use crate::answer::{self, Destination, Offers, Source};
-use crate::checkout::Checkout;
 use crate::link::Link;
 use crate::sops::KeyHolder;
 use crate::tree::{self, Listing};
@@ -40,8 +39,6 @@ enum Role {
     /// The command was forwarded to this host, or has its files from the reader of a commit. Small
     /// files come from the recording.
     Server(Arc<Recording>, Arc<Link>),
-    /// Nobody has typed the command. It deploys a commit of a followed project.
-    Checkout(Arc<Checkout>),
 }
 
 /// What the client sends with a command, and what it lets the server ask for.
@@ -59,11 +56,6 @@ impl Caller {
         let recording: Recording = wire::receive(&mut stream)?;
         let words = recording.words.clone();
         Ok((Caller::of_link(recording, Link::new(stream)), words))
-    }
-
-    /// Returns the caller of a command that deploys a commit as a project.
-    pub fn of_checkout(checkout: Checkout) -> Caller {
-        Caller(Role::Checkout(Arc::new(checkout)))
     }
 
     pub(crate) fn of_link(recording: Recording, link: Link) -> Caller {
@@ -84,14 +76,13 @@ impl Caller {
             Role::Local => false,
             Role::Client(_) => self.parent().is_some(),
             Role::Server(_, link) => link.is_to_reader(),
-            Role::Checkout(_) => true,
         }
     }
 
     /// Whether containers get copies of the caller's files, because those are on another machine or
     /// don't last.
     pub fn sends_files(&self) -> bool {
-        matches!(self.0, Role::Server(..) | Role::Checkout(_))
+        matches!(self.0, Role::Server(..))
     }
 
     /// Returns what `read` has read and offered on this machine.
@@ -110,7 +101,7 @@ impl Caller {
     pub fn link(&self) -> Option<&Link> {
         match &self.0 {
             Role::Server(_, link) => Some(link),
-            Role::Local | Role::Client(_) | Role::Checkout(_) => None,
+            Role::Local | Role::Client(_) => None,
         }
     }
 
@@ -119,9 +110,6 @@ impl Caller {
     pub fn require_same_machine(&self, what: &str, instead: &str) -> Result<(), Error> {
         match &self.0 {
             Role::Server(..) => Err(Error::needs_same_machine(what, instead)),
-            Role::Checkout(_) => Err(Error::refused(format!(
-                "{what} doesn't work for a followed branch; {instead}"
-            ))),
             Role::Local | Role::Client(_) => Ok(()),
         }
     }
@@ -131,7 +119,7 @@ impl Caller {
         match &self.0 {
             Role::Server(_, link) if link.is_to_reader() => CredentialSource::Anonymous,
             Role::Server(_, link) => CredentialSource::Provider(link.clone()),
-            Role::Local | Role::Client(_) | Role::Checkout(_) => CredentialSource::DockerConfig,
+            Role::Local | Role::Client(_) => CredentialSource::DockerConfig,
         }
     }
 
@@ -139,7 +127,6 @@ impl Caller {
     pub fn directory(&self) -> io::Result<PathBuf> {
         match &self.0 {
             Role::Server(sent, _) => Ok(sent.directory.clone()),
-            Role::Checkout(checkout) => Ok(checkout.directory.clone()),
             Role::Local | Role::Client(_) => std::env::current_dir(),
         }
     }
@@ -149,7 +136,6 @@ impl Caller {
     pub fn variables(&self) -> BTreeMap<String, String> {
         match &self.0 {
             Role::Server(sent, _) => sent.variables.clone(),
-            Role::Checkout(checkout) => checkout.variables(),
             Role::Local | Role::Client(_) => answer::environment(),
         }
     }
@@ -161,10 +147,8 @@ impl Caller {
 
     /// Returns the git commit of the project in `directory`, such as `1a2b3c4-dirty`.
     pub fn commit(&self, directory: &Path) -> Option<String> {
-        match &self.0 {
-            Role::Server(sent, _) => return sent.commit.clone(),
-            Role::Checkout(checkout) => return Some(checkout.commit.clone()),
-            Role::Local | Role::Client(_) => {}
+        if let Role::Server(sent, _) = &self.0 {
+            return sent.commit.clone();
         }
         let commit = crate::git::commit(directory);
         self.with_outbox(|outbox| outbox.recording.commit.clone_from(&commit));
@@ -178,9 +162,7 @@ impl Caller {
     pub fn application(&self) -> Result<Option<ApplicationNames>, Error> {
         match &self.0 {
             Role::Server(sent, _) => sent.application.clone().transpose().map_err(Error::from),
-            Role::Local | Role::Client(_) | Role::Checkout(_) => {
-                compose_files::application_names(self)
-            }
+            Role::Local | Role::Client(_) => compose_files::application_names(self),
         }
     }
 
@@ -311,7 +293,6 @@ impl Caller {
                     None => Ok(None),
                 };
             }
-            (Role::Checkout(_), _) => sops::Keys::OfProject,
             (_, Some(parent)) => sops::Keys::OfStack(parent.as_ref()),
             (_, None) => sops::Keys::OfUser,
         };
@@ -355,7 +336,7 @@ impl Caller {
         read: impl FnOnce() -> io::Result<Vec<u8>>,
     ) -> io::Result<Vec<u8>> {
         let known = match &self.0 {
-            Role::Local | Role::Checkout(_) => return read(),
+            Role::Local => return read(),
             Role::Client(_) => self
                 .with_outbox(|outbox| outbox.recording.files.get(path).cloned())
                 .flatten(),
@@ -392,7 +373,7 @@ impl Caller {
             Role::Client(outbox) => Some(act(&mut outbox
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner))),
-            Role::Local | Role::Server(..) | Role::Checkout(_) => None,
+            Role::Local | Role::Server(..) => None,
         }
     }
 }

@@ -28,7 +28,6 @@ pub mod build;
 pub mod build_inputs;
 mod build_secret;
 mod caller;
-mod checkout;
 pub mod compose_files;
 mod error;
 mod file_argument;
@@ -48,7 +47,6 @@ mod variables;
 mod wire;
 
 pub use caller::Caller;
-pub use checkout::Checkout;
 pub use error::Error;
 pub use file_argument::{BuildFiles, FileArgument, ProjectFiles, ProjectUse};
 #[cfg(target_os = "linux")]

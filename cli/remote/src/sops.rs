@@ -33,8 +33,6 @@ pub(crate) const ADVICE_FOR_FOLLOWER: &str =
 pub enum Keys<'a> {
     /// Those of the person who has typed the command.
     OfUser,
-    /// That of a project's follower, or one of the host.
-    OfProject,
     /// That of a stack's follower, which only the parent of this process has.
     OfStack(&'a dyn KeyHolder),
 }
@@ -102,7 +100,6 @@ pub fn decrypt(path: &Path, content: &[u8], keys: Keys<'_>) -> io::Result<Option
     if !known.contains_key(content) {
         let plain = match keys {
             Keys::OfUser => plain_text(run(format, content), ADVICE_FOR_USER),
-            Keys::OfProject => plain_text(run(format, content), ADVICE_FOR_FOLLOWER),
             Keys::OfStack(parent) => parent.decrypt(format, content),
         };
         known.insert(content.to_vec(), plain.map_err(failure)?);

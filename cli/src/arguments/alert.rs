@@ -5,16 +5,23 @@ use remote::FileArgument;
 
 use crate::arguments::reach::Reach;
 
-/// Send the problems that `doctor` finds to a webhook: in a cluster those of its nodes and
-/// services, otherwise this host's
+/// Send the problems that `doctor` finds in a cluster to a webhook
 #[derive(Debug, Subcommand)]
 pub(crate) enum AlertCommand {
     Ack(AckArgs),
-    Check(CheckArgs),
-    Off(OffArgs),
+    /// Switch alerts off, and remove their settings and the messages that were not delivered
+    #[command(after_help = "Example: minictl alert off")]
+    Off,
     Set(SetArgs),
-    Status(StatusArgs),
-    Test(TestArgs),
+    /// Show the settings of alerts, and the problems that the last check has found
+    #[command(after_help = "\
+Example: minictl alert status
+
+Exit codes: 0 alerts are on, 1 they are off or can't be delivered.")]
+    Status,
+    /// Send a test message the way that alerts are sent, and wait until the webhook has accepted it
+    #[command(after_help = "Example: minictl alert test")]
+    Test,
 }
 
 /// Acknowledge a problem for a time, so that it sends no alert and does not stop an upgrade
@@ -27,24 +34,13 @@ Examples:
 
 It is still a problem for 'doctor' and the dashboard. This also works while alerts are off.")]
 pub(crate) struct AckArgs {
-    /// The name of a node, a service or a container, or the word 'host' or 'cluster'
+    /// The name of a node or a service, or the word 'cluster'
     pub(crate) subject: String,
     /// The kind of the problem, as in 'doctor --format json' [default: all that it has now]
     pub(crate) kind: Option<String>,
     /// Acknowledge it for this long; 0 withdraws an acknowledgement
     #[arg(long = "for", value_name = "DURATION", default_value = "24h", value_parser = spec::duration::milliseconds)]
     pub(crate) duration_ms: u64,
-    #[command(flatten)]
-    pub(crate) scope: ScopeArgs,
-}
-
-/// Check this host once, and send the alerts that are due; mini-jobs.timer does that every minute
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl alert check")]
-pub(crate) struct CheckArgs {
-    /// Check the cluster instead. Only the minid of the leader should run this
-    #[arg(long, hide = true)]
-    pub(crate) cluster: bool,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -52,14 +48,6 @@ pub(crate) enum Format {
     Json,
     Slack,
     Ntfy,
-}
-
-/// Switch alerts off, and remove their settings and the messages that were not delivered
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl alert off")]
-pub(crate) struct OffArgs {
-    #[command(flatten)]
-    pub(crate) scope: ScopeArgs,
 }
 
 /// Switch alerts on, or change the settings that are given
@@ -86,37 +74,9 @@ pub(crate) struct SetArgs {
     /// it from a file, and '' removes it
     #[arg(long, value_name = "URL")]
     pub(crate) heartbeat: Option<String>,
-    /// Begin messages with this name [default: cluster, or the name of the host]
+    /// Begin messages with this name [default: cluster]
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
-    #[command(flatten)]
-    pub(crate) scope: ScopeArgs,
-}
-
-/// Show the settings of alerts, and the problems that the last check has found
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Example: minictl alert status
-
-Exit codes: 0 alerts are on, 1 they are off or can't be delivered.")]
-pub(crate) struct StatusArgs {
-    #[command(flatten)]
-    pub(crate) scope: ScopeArgs,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct ScopeArgs {
-    /// Act on the alerts of this host and its own containers, even if it is in a cluster
-    #[arg(long)]
-    pub(crate) local: bool,
-}
-
-/// Send a test message the way that alerts are sent, and wait until the webhook has accepted it
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl alert test")]
-pub(crate) struct TestArgs {
-    #[command(flatten)]
-    pub(crate) scope: ScopeArgs,
 }
 
 impl AlertCommand {
@@ -127,31 +87,20 @@ impl AlertCommand {
                 subject: _,
                 kind: _,
                 duration_ms: _,
-                scope: ScopeArgs { local: _ },
             }) => Reach::host_or_cluster(),
-            Self::Check(CheckArgs { cluster: _ }) => Reach::host_or_cluster(),
-            Self::Off(OffArgs {
-                scope: ScopeArgs { local: _ },
-            }) => Reach::host_or_cluster(),
+            Self::Off | Self::Status | Self::Test => Reach::host_or_cluster(),
             Self::Set(SetArgs {
                 webhook,
                 format: _,
                 after: _,
                 heartbeat,
                 name: _,
-                scope: ScopeArgs { local: _ },
             }) => {
                 let urls = webhook.iter().chain(heartbeat);
                 let files = urls.filter_map(|url| url.strip_prefix('@'));
                 Reach::host_or_cluster()
                     .naming(files.map(|path| FileArgument::SmallFile(path.into())))
             }
-            Self::Status(StatusArgs {
-                scope: ScopeArgs { local: _ },
-            }) => Reach::host_or_cluster(),
-            Self::Test(TestArgs {
-                scope: ScopeArgs { local: _ },
-            }) => Reach::host_or_cluster(),
         }
     }
 }

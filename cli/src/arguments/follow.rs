@@ -49,10 +49,10 @@ pub(crate) struct AddArgs {
     /// Check the branch this often
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = spec::duration::parse)]
     pub(crate) interval: Duration,
-    /// In a cluster, allow something outside the stack, as for 'key create'
+    /// Allow something outside the stack, as for 'key create'
     #[arg(long, value_name = "KIND=VALUE")]
     pub(crate) allow: Vec<String>,
-    /// In a cluster, change a quota, as for 'key create'
+    /// Change a quota, as for 'key create'
     #[arg(long, value_name = "NAME=AMOUNT", value_parser = quota)]
     pub(crate) quota: Vec<(String, u64)>,
     /// Read the password or the token for an address such as https://USER@HOST/PATH from standard
@@ -62,9 +62,6 @@ pub(crate) struct AddArgs {
     /// Trust the key that the ssh server has now, although it had another one before
     #[arg(long)]
     pub(crate) new_host_key: bool,
-    /// Deploy a project of this host, even in a cluster. Anybody who can push is then root here
-    #[arg(long)]
-    pub(crate) local: bool,
 }
 
 /// Show the end of the output of the last commit's build and deployment

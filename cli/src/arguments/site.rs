@@ -44,7 +44,7 @@ Examples:
 
 Each node keeps its requests for 7 days, in at most 128 MiB, and without query strings.")]
 pub(crate) struct RequestsArgs {
-    /// A site or host name, or a service, project or stack (default: all)
+    /// A site or host name, a service or a stack (default: all)
     #[arg(value_name = "SITE")]
     pub(crate) site: Option<String>,
     /// Show only requests with these statuses, such as 404 or 5xx

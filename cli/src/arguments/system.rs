@@ -21,24 +21,13 @@ pub(crate) struct DfArgs {
     pub(crate) verbose: bool,
 }
 
-/// List the periodic jobs with their last results: backups, verification, alerts and clean-up
+/// List a cluster's periodic jobs with their last results: backups, verification, alerts, clean-up
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  minictl system jobs
-  minictl system jobs --run
-
-On a manager, the list also has the jobs of the cluster, which minid runs.")]
+#[command(after_help = "Example: minictl system jobs")]
 pub(crate) struct JobsArgs {
-    /// Run the jobs of this host that are due; mini-jobs.timer does that every minute
-    #[arg(long, conflicts_with = "format")]
-    pub(crate) run: bool,
     /// Format the output: table, json, or a template such as '{{.Result}}'
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<String>,
-    /// Run only these
-    #[arg(value_name = "JOB", requires = "run")]
-    pub(crate) jobs: Vec<HostJob>,
 }
 
 /// Install or upgrade mini on a server that is in no cluster, over ssh
@@ -97,23 +86,6 @@ pub(crate) struct InfoArgs {
     /// Format the output: json, or a template such as '{{.Containers}}'
     #[arg(short, long, value_name = "FORMAT")]
     pub(crate) format: Option<String>,
-}
-
-/// What the timer of a host runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum HostJob {
-    /// Make, read back and try out the backups that are due
-    #[value(aliases = ["backup", "verify", "drill"])]
-    Backups,
-    /// Send the problems of this host to the webhook, if there is one
-    Alerts,
-    /// Remove the images and the build cache that projects have not used for a week, or earlier if
-    /// the disk is nearly full
-    CleanUp,
-    /// Check the followed branches until the next full minute, and deploy their new commits
-    Follow,
-    /// Check the tags of images, and update the services whose pull_policy asks for that
-    Updates,
 }
 
 /// Remove unused data
@@ -178,11 +150,7 @@ impl SystemCommand {
             }) => Reach::host_or_cluster().on_hangup(Hangup::Kill),
             Self::Info(InfoArgs { format: _ }) => Reach::host(),
             Self::Install(_) => Reach::this_machine(),
-            Self::Jobs(JobsArgs {
-                run: _,
-                format: _,
-                jobs: _,
-            }) => Reach::host_or_cluster(),
+            Self::Jobs(JobsArgs { format: _ }) => Reach::host_or_cluster(),
             Self::Prune(PruneArgs {
                 all: _,
                 volumes: _,

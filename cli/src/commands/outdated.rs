@@ -2,12 +2,12 @@
 
 use client::Endpoint;
 use console::print_error;
+use follow::Store;
 use follow::tags::{self, Tag};
 use model::following::{Following, TagCheck};
 use orchestrator::following::TaggedService;
 use serde_json::json;
 
-use super::follow::scope::all_stores;
 use super::follow::tags::services;
 use crate::arguments::follow::OutdatedArgs;
 use crate::failure::{Outcome, print};
@@ -27,40 +27,38 @@ const COLUMNS: Columns = Columns {
 pub(crate) fn outdated(args: &OutdatedArgs, invocation: &Invocation) -> Outcome {
     // A deploy key sees the services of its stack, but not what the cluster has recorded.
     let has_records = !matches!(invocation.endpoint(), Endpoint::Key(_));
+    let store = Store::new(invocation.client()?);
+    let all = services(&store, invocation)?;
+    let options = invocation.registry_options()?;
+    let questions: Vec<_> = all
+        .iter()
+        .map(|service| (service, options.clone()))
+        .collect();
+    let known = if has_records {
+        store.load()?
+    } else {
+        Following::default()
+    };
+
+    let findings = tags::ask(&questions, &known);
+    if has_records {
+        tags::record(&store, &all, &findings)?;
+    }
+
     let mut rows = Vec::new();
     let mut code = 0;
-
-    for store in all_stores(invocation)? {
-        let all = services(&store, invocation)?;
-        let options = invocation.registry_options()?;
-        let questions: Vec<_> = all
-            .iter()
-            .map(|service| (service, options.clone()))
-            .collect();
-        let known = if has_records {
-            store.load()?
-        } else {
-            Following::default()
-        };
-
-        let findings = tags::ask(&questions, &known);
-        if has_records {
-            tags::record(&store, &all, &findings)?;
-        }
-
-        for (service, tag) in findings {
-            match tag {
-                Ok(tag) if !tag.has_moved => {}
-                Ok(tag) => rows.push(json!({
-                    "Service": service.name,
-                    "Image": service.image,
-                    "Latest": tag.digest,
-                    "Update": update(service, &tag, known.tags.get(&service.name)),
-                })),
-                Err(why) => {
-                    print_error(&format!("can't check the image of {}: {why}", service.name));
-                    code = 1;
-                }
+    for (service, tag) in findings {
+        match tag {
+            Ok(tag) if !tag.has_moved => {}
+            Ok(tag) => rows.push(json!({
+                "Service": service.name,
+                "Image": service.image,
+                "Latest": tag.digest,
+                "Update": update(service, &tag, known.tags.get(&service.name)),
+            })),
+            Err(why) => {
+                print_error(&format!("can't check the image of {}: {why}", service.name));
+                code = 1;
             }
         }
     }

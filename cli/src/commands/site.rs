@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use telemetry::{Query, Resolution, SiteInfo, SiteLoad, Window, text};
 
 use crate::arguments::site::SiteCommand;
-use crate::failure::{Failure, Outcome, or_warn, print};
+use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing};
 use crate::output::one_line;
@@ -60,13 +60,6 @@ pub(crate) fn perform(SiteCommand::Ls(args): SiteCommand, invocation: &Invocatio
             .certificates(CertificatesRequest::default())?
             .certificates;
     }
-    let mut of_projects = reply.nodes.iter().flat_map(|node| &node.answer.sites);
-    if invocation.is_local() && of_projects.any(|site| site.has_tls) {
-        certificates.extend(or_warn(
-            "the certificates of this host",
-            own_certificates(invocation),
-        ));
-    }
     let steps = reply.steps(&window);
     let row = |site: &SiteInfo| {
         row(
@@ -79,12 +72,6 @@ pub(crate) fn perform(SiteCommand::Ls(args): SiteCommand, invocation: &Invocatio
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
     recorded.warn_of_missing(&reply);
     Ok(0)
-}
-
-fn own_certificates(invocation: &Invocation) -> Result<Vec<CertificateSummary>, Failure> {
-    let shown = sites::Certificates(&invocation.engine()?).show();
-    let (certificates, ..) = shown.map_err(|error| Failure::of(&error))?;
-    Ok(certificates)
 }
 
 fn row(site: &SiteInfo, certificates: &[CertificateSummary], load: Option<SiteLoad>) -> Value {

@@ -1,9 +1,8 @@
 //! Opens the engine of this host for a command.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use api::v1::{CertificatesReply, CertificatesRequest};
 use compose::Project;
 use console::print_error;
 use engine::{Config, Credentials, Engine, PullOptions, Reference};
@@ -12,7 +11,10 @@ use nix::sys::stat::{Mode, umask};
 
 use crate::commands::stack;
 use crate::failure::Failure;
-use crate::invocation::{Invocation, Lookups, Sites, ThisHost};
+use crate::invocation::{Invocation, Lookups, ThisHost};
+
+/// The link that `systemctl enable minid` makes.
+const ENABLED_UNIT: &str = "/etc/systemd/system/multi-user.target.wants/minid.service";
 
 impl Invocation {
     /// This host's engine even if another host was named, for images that are sent to its cluster.
@@ -55,6 +57,14 @@ impl Invocation {
         self.config().is_ok_and(|config| checkup::is_node(&config))
     }
 
+    /// Whether `minid` runs on this host, or is meant to. It needn't answer now. The applications
+    /// of an ordinary user are not its business.
+    pub(crate) fn is_server(&self) -> bool {
+        let starts_at_boot = self.global.run_root.is_none() && Path::new(ENABLED_UNIT).is_symlink();
+        !engine::rootless::is_rootless()
+            && (self.is_member() || self.own_socket().exists() || starts_at_boot)
+    }
+
     /// The engine's settings as the command line has them.
     pub(crate) fn config(&self) -> Result<Config, Failure> {
         let global = self.global.clone();
@@ -92,9 +102,9 @@ impl ThisHost for Linux {
         stack::build::build(project, stack, is_plan, invocation)
     }
 
-    fn uploads(&self, application: &str, invocation: &Invocation) -> Result<PathBuf, Failure> {
+    fn uploads(&self, stack: &str, invocation: &Invocation) -> Result<PathBuf, Failure> {
         let data_root = std::path::absolute(invocation.config()?.data_root)?;
-        Ok(engine::uploads::directory(&data_root, application))
+        Ok(data_root.join("uploads").join(stack))
     }
 
     fn pulled_services(
@@ -162,24 +172,5 @@ impl ThisHost for Linux {
         invocation
             .engine_without_heal()
             .is_ok_and(|engine| engine.containers().get(name).is_ok())
-    }
-
-    fn sites(&self, invocation: &Invocation) -> Result<Box<dyn Sites>, Failure> {
-        Ok(Box::new(invocation.engine()?))
-    }
-}
-
-impl Sites for Engine {
-    fn certificates(&self, request: CertificatesRequest) -> Result<CertificatesReply, Failure> {
-        let own = sites::Certificates(self);
-        let shown = own
-            .change(request.settings, &request.renew)
-            .and_then(|()| own.show());
-        let (certificates, settings, root_pem) = shown.map_err(|error| Failure::of(&error))?;
-        Ok(CertificatesReply {
-            certificates,
-            settings: Some(settings),
-            root_pem,
-        })
     }
 }

@@ -4,6 +4,7 @@
 use model::{RestartCondition, ServiceMode, ServiceSpec};
 use spec::restart::RestartPolicy;
 
+use super::needs_server::{NEEDS_SERVER, warn_of_site};
 use super::tables::Tables;
 use super::{build, develop, ports};
 use crate::error::Result;
@@ -50,24 +51,38 @@ pub(super) fn adapt(
         spec.mode = Some(ServiceMode::ReplicatedJob(Default::default()));
     }
     warn_of_cluster_keys(fields, deploy);
+    if let Some(view) = fields.get("pull_policy")
+        && let policy = view.text()?
+        && (matches!(policy, "daily" | "weekly") || policy.starts_with("every_"))
+    {
+        view.warn(format!("updating an image automatically {NEEDS_SERVER}"));
+    }
     Ok(())
 }
 
 fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
-    const IGNORED: &str = "has no effect on one host; only a stack follows it";
-    const SCHEDULE: &str = "only a cluster runs jobs on a schedule: this one is not started; `compose run` runs it once";
+    const SCHEDULE: &str = "needs a server, because only a cluster runs jobs on a schedule; a project doesn't start this one, but `compose run` runs it once";
     let extensions = [
-        ("x-autoscale", IGNORED),
-        ("x-canary", IGNORED),
-        ("x-gate", IGNORED),
-        ("x-rebalance", IGNORED),
+        ("x-autoscale", NEEDS_SERVER),
+        ("x-canary", NEEDS_SERVER),
+        ("x-drain-timeout", NEEDS_SERVER),
+        ("x-gate", NEEDS_SERVER),
+        ("x-rebalance", NEEDS_SERVER),
         ("x-schedule", SCHEDULE),
-        ("x-stateless", IGNORED),
-        ("x-at-most-one", IGNORED),
+        ("x-stateless", NEEDS_SERVER),
+        ("x-at-most-one", NEEDS_SERVER),
     ];
     fields.unsupported(&extensions);
     deploy.unsupported(&extensions);
-    deploy.unsupported(&[("placement", IGNORED), ("rollback_config", IGNORED)]);
+    deploy.unsupported(&[
+        ("placement", NEEDS_SERVER),
+        ("rollback_config", NEEDS_SERVER),
+        ("update_config", NEEDS_SERVER),
+    ]);
+
+    if let Some(site) = fields.get("x-https") {
+        warn_of_site(&site, "x-https");
+    }
 }
 
 /// Reads `build`, together with the keys that say when it is used.

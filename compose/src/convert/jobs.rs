@@ -76,7 +76,7 @@ fn triggers(view: &View<'_>) -> Result<Triggers> {
 
     match schedule.filter(|_| !triggers.schedules.is_empty()) {
         Some(list) if view.on_host() => {
-            list.warn("only a cluster runs jobs on a schedule, so this one has no effect");
+            list.warn("needs a server, because only a cluster runs jobs on a schedule; `compose run` runs it once");
         }
         None if !triggers.manual => view.warn("nothing starts this job: it has no `schedule`"),
         _ => {}

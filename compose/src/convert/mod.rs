@@ -17,6 +17,7 @@ mod jobs;
 mod links;
 mod mounts;
 pub(crate) mod names;
+mod needs_server;
 mod networks;
 mod options;
 mod ports;

@@ -84,7 +84,6 @@ impl Volumes {
             Some(host::Volume {
                 key,
                 name: volume.name,
-                backup: volume.policy.and_then(|(_, policy)| policy.backup),
                 external: volume.external,
                 spec: VolumeSpec {
                     labels: volume.labels,
@@ -172,6 +171,13 @@ impl Volumes {
         } else if mount.read_only {
             return Err(view.fault("belongs to a mount that writes to the directory"));
         }
+        if view.on_host() {
+            for view in back_up.iter().chain(&replicate) {
+                view.warn(super::needs_server::NEEDS_SERVER);
+            }
+            return Ok(());
+        }
+
         let mut directory = Directory {
             path: mount.source.clone(),
             backup: None,
@@ -186,7 +192,7 @@ impl Volumes {
                     "a path of the node stays on that node; use a relative path or a volume",
                 ));
             }
-            directory.replication = (!view.on_host()).then_some(policy);
+            directory.replication = Some(policy);
         }
         let last = Path::new(&mount.source).file_name().unwrap_or_default();
         let mut key = last.to_string_lossy().into_owned();
@@ -200,8 +206,6 @@ impl Volumes {
                 ));
             }
             directory.backup = Some(policy);
-        } else if view.on_host() {
-            return Ok(());
         }
         let name = full(&self.stack, &key);
         let is_taken = self.declared.values().any(|volume| volume.name == name)

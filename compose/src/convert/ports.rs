@@ -36,10 +36,8 @@ pub(super) fn by_http(fields: &Fields<'_>) -> Result<Vec<PortSpec>> {
             .into_iter()
             .find_map(|key| item.node.as_map()?.given(key)?.as_text());
         if mode == Some("http") {
+            super::needs_server::warn_of_site(&item, "mode: http");
             ports.extend(long(&item)?);
-        }
-        if ports.iter().any(|port| port.published == 0) {
-            return Err(item.fault("on one host, mode http needs `published`"));
         }
     }
     Ok(ports)

@@ -11,6 +11,7 @@ use spec::volume::{
 };
 
 use super::files::Files;
+use super::needs_server::NEEDS_SERVER;
 use crate::error::Result;
 use crate::view::{Fields, View};
 
@@ -29,6 +30,13 @@ pub(super) fn policy(volume: &Fields<'_>, secrets: &mut Files<'_>) -> Result<Opt
             first.fault("a volume with `driver_opts` is stored elsewhere, and can't be copied")
         );
     }
+    if volume.view.on_host() {
+        for view in replicate.iter().chain(&back_up) {
+            view.warn(NEEDS_SERVER);
+        }
+        return Ok(None);
+    }
+
     Ok(Some(VolumePolicy {
         source: String::new(),
         replication: replicate.as_ref().map(replication).transpose()?,
@@ -64,9 +72,6 @@ fn positive(view: &View<'_>) -> Result<u64> {
 
 /// Reads an `x-replicate`.
 pub(super) fn replication(view: &View<'_>) -> Result<ReplicationPolicy> {
-    if view.on_host() {
-        view.warn("is ignored: only a cluster has other nodes for copies");
-    }
     let max_age = |failover: View<'_>| {
         let fields = failover.fields()?;
         let max_age = positive(&required(&fields, "max-age", "5m")?)?;

@@ -14,7 +14,6 @@
 mod client;
 mod dns;
 mod error;
-mod inherit;
 mod keys;
 mod maintain;
 mod order;
@@ -25,7 +24,6 @@ mod store;
 mod summary;
 
 pub use error::Error;
-pub use inherit::Inherited;
 pub use maintain::maintain;
 pub use store::{State, Store};
 pub use summary::{certificate_secrets, check_secrets, of_secret};

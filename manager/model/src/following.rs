@@ -24,8 +24,7 @@ pub struct Following {
     /// The followed branches, by the name of their application.
     #[prost(btree_map = "string, message", tag = "3")]
     pub followers: BTreeMap<String, Follower>,
-    /// What is known of the tags of images, by the name of their service. For a project, that is
-    /// `PROJECT/SERVICE`.
+    /// What is known of the tags of images, by the name of their service.
     #[prost(btree_map = "string, message", tag = "4")]
     pub tags: BTreeMap<String, TagCheck>,
 }
@@ -144,7 +143,7 @@ pub struct TagCheck {
     /// The name of the image, with its tag.
     #[prost(string, tag = "1")]
     pub image: String,
-    /// The version that the service ran then: a digest in a cluster, an image ID in a project.
+    /// The digest of the image that the service ran then.
     #[prost(string, tag = "2")]
     pub running: String,
     /// The digest that the tag referred to; empty if that is not known.

@@ -105,7 +105,7 @@ pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::Timestamp;
 pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec, StartMode};
-pub use storage::{NodeStorage, ProjectSite};
+pub use storage::NodeStorage;
 pub use suspension::{KeptContainer, Suspension, SuspensionKind};
 pub use task::{Cause, Health, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};
 pub use triggers::{JobSchedule, NotManual, Triggers};

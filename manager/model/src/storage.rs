@@ -1,11 +1,8 @@
 //! The volumes and paths that a node has.
 
-use std::collections::BTreeMap;
-
 use safeguards::writer::Owner;
 
 use crate::Node;
-use crate::http::{self, Site};
 use crate::volume::VolumeWriter;
 
 /// A node's named volumes, and those of the paths that services mount that exist on it. A path is
@@ -30,39 +27,6 @@ pub struct NodeStorage {
     /// The names of its own projects that had containers when the managers last asked.
     #[prost(string, repeated, tag = "6")]
     pub projects: Vec<String>,
-    /// The directories in which projects that were deployed over ssh keep data, by project.
-    #[prost(btree_map = "string, string", tag = "7")]
-    pub uploaded_data: BTreeMap<String, String>,
-    /// The services of its own projects that its ingress served when the managers last asked.
-    #[prost(message, repeated, tag = "8")]
-    pub project_sites: Vec<ProjectSite>,
-}
-
-/// A service of a node's own project that shares the ingress with those of the cluster.
-#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct ProjectSite {
-    /// The name of the project.
-    #[prost(string, tag = "1")]
-    pub project: String,
-    /// The name of the service, with that of its project: `shop/web`.
-    #[prost(string, tag = "2")]
-    pub service: String,
-    /// Its published ports of mode `http`.
-    #[prost(uint32, repeated, tag = "3")]
-    pub ports: Vec<u32>,
-    /// Its labels that begin with [`http::PREFIX`].
-    #[prost(btree_map = "string, string", tag = "4")]
-    pub labels: BTreeMap<String, String>,
-}
-
-impl ProjectSite {
-    /// Returns its sites; none if its labels are invalid, because it is not served then.
-    pub fn sites(&self) -> Vec<Site> {
-        let ports = self.ports.iter();
-        let ports = ports.filter_map(|port| u16::try_from(*port).ok());
-        let rules = http::rules(&self.labels).unwrap_or_default();
-        Site::on_ports(rules, &ports.collect())
-    }
 }
 
 impl NodeStorage {
@@ -72,8 +36,6 @@ impl NodeStorage {
         self.project_writers
             .retain(|write| write.writer().owner != owner);
         self.projects.retain(|project| project != name);
-        self.uploaded_data.remove(name);
-        self.project_sites.retain(|site| site.project != name);
         self
     }
 

@@ -29,8 +29,6 @@ pub struct QueryResponse {
     pub gaps: Vec<Range<Timestamp>>,
     /// The requests that were asked for.
     pub requests: RequestPage,
-    /// The sites of the host's own projects.
-    pub sites: Vec<SiteInfo>,
 }
 
 /// The answers of all nodes, or of the only host.
@@ -107,10 +105,9 @@ pub struct SiteLoad {
 }
 
 impl Reply {
-    /// Returns the sites of the cluster and of all projects.
+    /// Returns the sites of the cluster, in order.
     pub fn sites(&self) -> BTreeSet<&SiteInfo> {
-        let of_projects = self.nodes.iter().flat_map(|node| &node.answer.sites);
-        self.cluster_sites.iter().chain(of_projects).collect()
+        self.cluster_sites.iter().collect()
     }
 
     /// Returns the time at which the first node began to record.

@@ -28,13 +28,11 @@ pub struct Entry {
     pub text: String,
 }
 
-/// A deployment, as the history of its project or stack has it.
+/// A deployment, as the history of its stack has it.
 #[derive(Clone, Debug, Default)]
 pub struct Deployment {
-    /// The name of the project or the stack.
+    /// The name of the stack.
     pub application: String,
-    /// Whether that is a stack. It may have been a project with other deployments before.
-    pub is_of_stack: bool,
     /// The number of the deployment.
     pub number: u64,
     /// When it has begun.
@@ -54,10 +52,9 @@ pub struct Deployment {
 impl Deployment {
     /// Numbers begin again after `down`, so the time counts too.
     fn has(&self, release: &Release) -> bool {
-        let joint = if self.is_of_stack { '_' } else { '/' };
         let own_name = release.service.strip_prefix(&self.application);
 
-        own_name.is_some_and(|name| name.starts_with(joint))
+        own_name.is_some_and(|name| name.starts_with('_'))
             && release.version == format!("deployment {}", self.number)
             && release.time >= self.time - SignedDuration::from_secs(1)
     }
@@ -456,7 +453,6 @@ mod tests {
 
         let deployment = Deployment {
             application: "shop".to_owned(),
-            is_of_stack: true,
             number: 3,
             time: at(0),
             ended: Some(at(15)),
@@ -486,7 +482,6 @@ mod tests {
 
         let deployment = Deployment {
             application: "shop".to_owned(),
-            is_of_stack: true,
             number: 3,
             time: at(0),
             ended: None,

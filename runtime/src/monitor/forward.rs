@@ -19,7 +19,7 @@ pub(super) fn start(sockets: Vec<(OwnedFd, SocketAddrV4)>) -> Result<Option<Prox
     let failed = || Error::sys("forward", "a published port");
     let mut proxy = Proxy::new().map_err(failed())?;
     for (socket, target) in sockets {
-        proxy.add(socket, vec![target]).map_err(failed())?;
+        proxy.add(socket, target).map_err(failed())?;
     }
     Ok(Some(proxy))
 }

@@ -1,4 +1,4 @@
-//! The rules for backups, which one host and a cluster share.
+//! The rules for backups.
 //!
 //! | question | file |
 //! |---|---|

@@ -61,8 +61,7 @@ pub struct PortId(u64);
 #[derive(Debug)]
 struct Port {
     socket: Socket,
-    /// The first one gets the next client.
-    targets: Vec<SocketAddrV4>,
+    target: SocketAddrV4,
 }
 
 #[derive(Debug)]
@@ -86,8 +85,8 @@ impl Proxy {
     }
 
     /// Adds a listening TCP socket or a bound UDP socket. Its clients are forwarded to the
-    /// `targets` in turn.
-    pub fn add(&mut self, socket: OwnedFd, targets: Vec<SocketAddrV4>) -> io::Result<PortId> {
+    /// `target`.
+    pub fn add(&mut self, socket: OwnedFd, target: SocketAddrV4) -> io::Result<PortId> {
         let token = self.new_token();
         self.epoll.watch(&socket, token)?;
         let socket = if getsockopt(&socket, sockopt::SockType)? == SockType::Stream {
@@ -99,16 +98,15 @@ impl Proxy {
             udp::prepare(&socket)?;
             Socket::Udp(socket)
         };
-        self.ports.insert(token, Port { socket, targets });
+        self.ports.insert(token, Port { socket, target });
         Ok(PortId(token))
     }
 
-    /// Replaces the targets of a port. TCP connections stay where they are; UDP clients of a target
-    /// that is gone move.
-    pub fn redirect(&mut self, PortId(token): PortId, targets: Vec<SocketAddrV4>) {
-        self.forget_flows(|flow| flow.port == token && !targets.contains(&flow.target));
+    /// Replaces the target of a port. TCP connections stay where they are, and UDP clients move.
+    pub fn redirect(&mut self, PortId(token): PortId, target: SocketAddrV4) {
+        self.forget_flows(|flow| flow.port == token && flow.target != target);
         if let Some(port) = self.ports.get_mut(&token) {
-            port.targets = targets;
+            port.target = target;
         }
     }
 
@@ -184,11 +182,8 @@ impl Proxy {
         }
     }
 
-    fn next_target(&mut self, port: u64) -> Option<SocketAddrV4> {
-        let targets = &mut self.ports.get_mut(&port)?.targets;
-        let target = *targets.first()?;
-        targets.rotate_left(1);
-        Some(target)
+    fn target_of(&self, port: u64) -> Option<SocketAddrV4> {
+        Some(self.ports.get(&port)?.target)
     }
 
     fn accept(&mut self, port: u64) {
@@ -205,7 +200,7 @@ impl Proxy {
             }
             let token = self.new_token();
             if self.connections.len() < MAX_CONNECTIONS
-                && let Some(target) = self.next_target(port)
+                && let Some(target) = self.target_of(port)
                 && let Ok(connection) = Connection::open(client, from.ip(), target)
                 && connection.watch(&self.epoll, token).is_ok()
             {
@@ -256,7 +251,7 @@ impl Proxy {
             let oldest = self.flows.values().map(|flow| flow.used).min();
             self.forget_flows(|flow| Some(flow.used) == oldest);
         }
-        let flow = Flow::open(port, sender, self.next_target(port)?, now).ok()?;
+        let flow = Flow::open(port, sender, self.target_of(port)?, now).ok()?;
         let token = self.new_token();
         self.epoll.watch(&flow, token).ok()?;
         self.senders.insert((port, sender), token);

@@ -1,4 +1,4 @@
-// One application on a lab of its own, as a project, as a stack on one server or two, or in Docker Swarm.
+// One application on a lab of its own, as a stack on one server or two, or in Docker Swarm.
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const os = require('node:os');
@@ -50,12 +50,11 @@ class Deployment {
   }
 
   async importImage(name, release, ...instructions) {
-    const { kind } = this.row;
-    const engine = kind === 'swarm' ? 'docker' : 'minictl';
-    const isStack = ['stack', 'server'].includes(kind);
-    const localName = isStack ? name : `cluster.local/${name}`;
+    const isSwarm = this.row.kind === 'swarm';
+    const engine = isSwarm ? 'docker' : 'minictl';
+    const localName = isSwarm ? `cluster.local/${name}` : name;
     succeeded(await this.run(`${APPLICATIONS}/import-image`, engine, localName, `${this.files}/${release}`, ...instructions));
-    if (isStack) succeeded(await this.run('minictl', 'push', '--cluster', name));
+    if (!isSwarm) succeeded(await this.run('minictl', 'push', '--cluster', name));
   }
 
   /** Deploys the current release. `keys` are added to the service `app`. */

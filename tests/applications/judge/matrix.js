@@ -25,7 +25,6 @@ const ACTIONS = [
 
 /** Returns why a cell doesn't exist, or nothing if it does. */
 function whyAbsent({ application, kind }, { name, fault }) {
-  if (kind === 'project' && ['canary', 'drain', 'move', 'autoscale'].includes(name)) return 'only in a cluster';
   if (kind === 'server' && ['drain', 'move'].includes(name)) return 'no other node';
   if (application.hasVolume && /canary|scale/.test(name)) return 'a volume has one writer';
   if (!application.hasVolume && name === 'move') return 'no volume';
@@ -35,7 +34,7 @@ function whyAbsent({ application, kind }, { name, fault }) {
 
 function allRows(engine) {
   const isSwarm = engine === 'swarm';
-  const kinds = isSwarm ? ['swarm'] : ['stack', 'server', 'project'];
+  const kinds = isSwarm ? ['swarm'] : ['stack', 'server'];
   const rows = [];
   for (const kind of kinds) {
     for (const application of APPLICATIONS) {

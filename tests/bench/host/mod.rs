@@ -52,3 +52,12 @@ pub(crate) fn measure(report: &mut Report) {
     }
     bench.finish();
 }
+
+/// Starts `minid`, which makes the host a server.
+pub(crate) fn start_daemon(host: &tests::Host) -> tests::Running {
+    let minid = host.spawn_script("exec minid");
+    tests::eventually("minid runs", || {
+        host.run_root().join("minid.sock").exists().then_some(())
+    });
+    minid
+}

@@ -61,11 +61,15 @@ fn ports_are_open_only_while_another_host_needs_them() {
     let Some(cluster) = hosts() else {
         return;
     };
-    let deployed = in_shop(&cluster, "node1", "minictl stack up --monitor 0s").ok();
+    in_shop(&cluster, "node1", "minictl compose plan").code(2);
+    cluster.on("node1", "info").ok().has("inactive");
+
+    let deployed = in_shop(&cluster, "node1", "minictl up -d --monitor 0s").ok();
     assert!(
         deployed.stderr.contains("cluster of one node"),
         "{deployed}"
     );
+    cluster.on("node1", "stack ls").ok().has("shop");
     let row = visit(&cluster, SITE);
     let container = cluster.on("node1", "ps -q").ok().text();
     assert_eq!(ports(&cluster), "tcp/8080");
@@ -98,9 +102,13 @@ fn only_a_valid_change_creates_the_cluster_and_two_at_once_share_it() {
         "minictl stack plan",
         "minictl stack ls",
         "echo 'services: [' | minictl stack up -c - shop",
+        "echo 'services: [' | minictl up -d -f - -p shop",
     ] {
         assert_ne!(in_shop(&cluster, "node1", line).code, 0, "{line}");
     }
+    in_shop(&cluster, "node1", "minictl compose --dry-run up -d").ok();
+    in_shop(&cluster, "node1", "minictl compose run web true")
+        .refused(1, &["not deployed", "--local"]);
     cluster.on("node1", "info").ok().has("inactive");
 
     let both =
@@ -109,6 +117,41 @@ fn only_a_valid_change_creates_the_cluster_and_two_at_once_share_it() {
     let secrets = cluster.on("node1", "secret ls --format {{.Name}}").ok();
     assert_eq!(secrets.lines(), ["one", "two"]);
     assert_eq!(ports(&cluster), "");
+}
+
+#[testkit::settings(tier = ci)]
+#[test]
+fn a_server_gets_a_project_only_on_request() {
+    let Some(cluster) = hosts() else {
+        return;
+    };
+    let on_server = |script: &str| in_shop(&cluster, "node1", script);
+    let check_without_daemon = || {
+        cluster.lab("kill", "node1").ok();
+        on_server("minictl up -d").refused(1, &["whether shop is a stack", "--local"]);
+        on_server("minictl ps -aq").ok().prints("");
+
+        on_server("minictl up -d --local").refused(0, &["mode: http", "needs a server"]);
+        on_server("minictl compose ps").ok().has("shop-web-1");
+        on_server("minictl down -v").ok();
+        cluster.lab("start", "node1").ok();
+    };
+
+    check_without_daemon();
+    let once = format!("services: {{test: {{image: '{BUSYBOX}', command: sh -c 'exit 7'}}}}");
+    cluster.host().write_file("shop/once.yaml", once);
+    let run_once = "minictl up -f once.yaml -p once --exit-code-from test";
+    on_server(run_once).code(7);
+    on_server("minictl down -p once; minictl info")
+        .ok()
+        .has("inactive");
+
+    cluster.create_config("node1", "first").ok();
+    check_without_daemon();
+    cluster.wait_until_ready("node1", "node1");
+    on_server(run_once).code(7);
+    on_server("minictl ps -a").ok().has("once-test-1");
+    on_server("minictl service ls -q").ok().prints("");
 }
 
 #[test]
@@ -255,8 +298,9 @@ fn a_stack_removes_the_volumes_that_it_has_taken_over_from_a_project() {
     let Some(cluster) = hosts() else {
         return;
     };
-    in_shop(&cluster, "node1", "minictl up -d").ok();
-    let row = visit(&cluster, SITE);
+    let write = "minictl up -d --local; minictl exec web sh -c 'until [ -s /data/row ]; do sleep 0.1; done; cat /data/row' >../row";
+    in_shop(&cluster, "node1", write).ok();
+    let row = in_shop(&cluster, "node1", "cat ../row").ok().text();
     in_shop(
         &cluster,
         "node1",

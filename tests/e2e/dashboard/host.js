@@ -34,13 +34,11 @@ withPage(async (page, step) => {
     await checkAccessibility(page);
   });
 
-  await step("events, volumes, certificates and the configuration of a container are listed", async () => {
+  await step("events, volumes and the configuration of a container are listed", async () => {
     minictl("volume create uploads");
     await shows(page, "#volumes", "uploads");
     minictl("volume rm uploads");
     await lists(page, "events", /container\s*start\s*shop-web-1/);
-    await page.click("[data-of=certificates] summary");
-    await shows(page, "[data-of=certificates]", "None");
     await page.locator(".box").first().click();
     await lists(page, "configuration", /Env.PATH\s*\(hidden\)/);
     await page.goBack();

@@ -75,9 +75,10 @@ fn the_page_shows_a_host_without_a_cluster() {
 #[testkit::settings(tier = ci)]
 #[test]
 fn the_page_explains_a_site_and_starts_rollbacks_and_backups() {
-    let mut host = tests::host!();
-    let image = host.busybox();
-    run_script(&host, "sites.js", "", &image);
+    let Some(cluster) = cluster(1, 0, "--ui-actions") else {
+        return;
+    };
+    run_script(cluster.host(), "sites.js", cluster.lab_name(), BUSYBOX);
 }
 
 #[test]

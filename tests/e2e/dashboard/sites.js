@@ -1,10 +1,10 @@
-// A site on a host without a daemon: from a spike to its requests, and the actions of projects and volumes.
+// A site on one server: from a spike to its requests, and the actions of stacks and volumes.
 
-const { IMAGE, assert, checkAccessibility, click, eventually, execute, minictl, shows, start, withPage, writeFile } = require("./kit.js");
+const { IMAGE, assert, checkAccessibility, click, eventually, execute, minictl, on, shows, withPage, writeFile } = require("./kit.js");
 const fs = require("node:fs");
 
 const repository = fs.mkdtempSync(`${require("node:os").tmpdir()}/backups`);
-const project = (version) => writeFile("compose.yaml", `
+const stack = (version) => writeFile("compose.yaml", `
 name: shop
 services:
   web:
@@ -24,7 +24,7 @@ volumes:
 secrets:
   keys: {file: ${writeFile("keys", "RESTIC_PASSWORD=a long password")}}
 `);
-const visit = (path) => execute(["curl", "-sS", `http://127.0.0.1:8080${path}`]);
+const visit = (path) => execute(on("node1", ["curl", "-sS", `http://127.0.0.1:8080${path}`]));
 
 withPage(async (page, step) => {
   const confirm = async (command) => {
@@ -32,9 +32,8 @@ withPage(async (page, step) => {
     await click(page, "button", "Run");
     await shows(page, "#toast", `Done: ${command}`);
   };
-  for (const version of ["v1", "v2"]) minictl("compose -f", project(version), "up", "-d", "--wait");
-  const server = start(["minictl", "ui", "--web"]);
-  await page.goto(await new Promise((found) => server.stdout.once("data", (line) => found(String(line).trim()))));
+  for (const version of ["v1", "v2"]) minictl("compose -f", stack(version), "up", "-d", "--wait");
+  await page.goto(minictl("ui token"));
 
   await step("a site has its link, its status, its numbers and a small plot", async () => {
     visit("/{fail,a,b,c}#[1-5]");
@@ -64,7 +63,7 @@ withPage(async (page, step) => {
     await page.mouse.down();
     await page.mouse.up();
     await shows(page, "#paths tr:first-child", /\/fail\s*5\s*100%/);
-    await shows(page, "#newest", /500.*GET \/fail\s*shop-web-1\s*deployment 2/);
+    await shows(page, "#newest", /500.*GET \/fail\s*shop_web.1\s*deployment 2/);
     await shows(page, "#moment", "Requests and logs from");
     await shows(page, "#lines", "tick of v2");
     await shows(page, "#plots", "Memory");
@@ -74,8 +73,8 @@ withPage(async (page, step) => {
   await step("the site is rolled back, on a phone", async () => {
     await page.setViewportSize({ width: 360, height: 700 });
     await click(page, "button", "Roll back");
-    await confirm("minictl compose -p shop rollback");
-    assert.match(visit("/"), /^v1 /);
+    await confirm("minictl stack rollback -d shop");
+    await eventually("the first version answers", () => visit("/").startsWith("v1 "));
     assert(await page.evaluate(() => panel.scrollWidth <= innerWidth), "the panel fits");
     await click(page, "link", "Close");
     await click(page, "button", "Dismiss");
@@ -97,6 +96,5 @@ withPage(async (page, step) => {
     await click(page, "button", "Drill");
     await confirm("minictl volume drill shop_data");
     await shows(page, "#facts", /read back .* drilled /);
-    minictl("compose -p shop down -v");
   });
 });

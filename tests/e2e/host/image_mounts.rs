@@ -114,6 +114,5 @@ fn a_project_mounts_the_version_that_was_asked_for() {
     assert_eq!(host.containers(), first);
 
     after(&host, "minictl compose pull; minictl compose up -d").prints("two");
-    after(&host, "minictl compose rollback").prints("one");
     host.script("cd shop; minictl compose down").ok();
 }

@@ -17,10 +17,10 @@ with_both_programs!(
     streams_signals_and_exit_codes_cross_the_connection,
     a_lost_connection_is_reported_and_stops_no_container,
     files_that_a_command_names_are_those_of_the_laptop,
-    a_project_is_deployed_from_any_checkout_and_keeps_its_data,
-    data_on_the_server_is_never_hidden_by_files_of_the_laptop,
+    a_project_is_deployed_from_any_checkout,
+    a_project_with_a_relative_bind_mount_is_refused,
     the_server_uses_the_logins_of_the_laptop_without_storing_them,
-    one_server_has_its_certificates_and_its_dashboard_on_the_laptop,
+    the_dashboard_of_a_host_is_served_on_the_laptop,
     a_build_uses_the_ssh_agent_of_the_laptop
 );
 
@@ -139,7 +139,7 @@ fn files_that_a_command_names_are_those_of_the_laptop(program: &str) {
     );
 }
 
-fn a_project_is_deployed_from_any_checkout_and_keeps_its_data(program: &str) {
+fn a_project_is_deployed_from_any_checkout(program: &str) {
     on_laptop(
         program,
         r#"
@@ -150,93 +150,47 @@ services:
     command: sleep 600
     init: true
     environment: [FROM_SHELL, FROM_FILE]
+    env_file: web.env
     secrets: [key]
-    volumes: ["./web.conf:/web.conf:ro", "../shared:/shared:ro", "./data:/data"]
+    configs: [settings]
+    volumes: ["data:/data"]
 secrets: {key: {file: key}}
+configs: {settings: {file: web.conf}}
+volumes: {data: }
 END
-        mkdir app ../shared; printf "FROM $IMAGE\nCOPY code /" >app/Dockerfile
-        echo a >app/code; echo b >web.conf; echo c >../shared/c; echo d >key; echo FROM_FILE=e >.env; export FROM_SHELL=f
-        shown() { minictl compose exec web sh -c 'echo $(cat /code /web.conf /shared/* /run/secrets/key) $FROM_FILE $FROM_SHELL $(cat /data/*)'; }
-        minictl compose --dry-run up -d; [ ! -e $SERVER_DATA/uploads ]
+        mkdir app; printf "FROM $IMAGE\nCOPY code /" >app/Dockerfile
+        echo a >app/code; echo b >web.conf; echo c >key; echo OWN=d >web.env; echo FROM_FILE=e >.env; export FROM_SHELL=f
+        shown() { minictl compose exec web sh -c 'echo $(cat /code /settings /run/secrets/key) $OWN $FROM_FILE $FROM_SHELL $(cat /data/*)'; }
         minictl up -d; minictl compose exec web sh -c 'echo orders >/data/db'
         prints 'a b c d e f orders' shown; first=$(minictl compose ps -q)
 
-        mkdir ~/ci; cp -r ~/shop ~/shared ~/ci; cd ~/ci/shop
+        mkdir ~/ci; cp -r ~/shop ~/ci; cd ~/ci/shop
         minictl up -d --build; prints $first minictl compose ps -q
-        echo B >web.conf; rm ../shared/c; echo C >../shared/new; minictl up -d; prints 'a B C d e f orders' shown
+        echo B >web.conf; echo C >key; minictl up -d; prints 'a B C d e f orders' shown
         echo A >app/code; minictl up -d --build; prints 'A B C d e f orders' shown
-
-        minictl compose rollback --to 1; prints 'a b c d e f orders' shown
-        minictl compose rollback --to 3; prints 'A B C d e f orders' shown
-        echo other >web.conf; prints other minictl compose run --rm web cat /web.conf; echo B >web.conf
+        echo other >web.conf; prints other minictl compose run --rm web cat /settings; echo B >web.conf
         minictl compose restart; prints 'A B C d e f orders' shown; prints shop-web-1 minictl why
-
-        mkdir data; echo samples >data/db
-        for command in 'up -d' '--dry-run up' 'run --rm web true'; do refuses 'both you and a container have changed' minictl compose $command; done
-        prints 'A B C d e f orders' shown
-        minictl compose -p new run --rm web sh -c 'echo more >>/data/db'
-        prints 'samples more' minictl compose -p new run --rm web xargs -a /data/db; minictl compose -p new down
-
-        for source in ../data '~/data' '$HOME/data'; do
-            sed "s|\./data|$source|" compose.yaml | refuses /data minictl compose -f - up -d
-        done
-        rm -r data; mount_point=$SERVER_DATA/uploads/full; head -c 3M /dev/zero >../shared/big
-        ssh prod "mkdir $mount_point; mount -t tmpfs -o size=1m full $mount_point"
-        refuses 'to the server' minictl compose -p full up -d
-        ssh prod "head -c 900k /dev/zero >$mount_point/room; status=\$?; umount $mount_point; exit \$status"
-        minictl down -v; prints orders cat $SERVER_DATA/uploads/shop/files/data/db"#,
+        minictl down -v"#,
     );
 }
 
-#[testkit::settings(tier = release)]
-#[test]
-fn writable_files_are_edited_and_rolled_back() {
-    on_laptop("minictl", include_str!("../edited-files"));
-}
-
-#[testkit::settings(tier = release)]
-#[test]
-fn a_rollback_asks_on_the_laptop_before_it_returns_data() {
-    on_laptop(
-        "minictl",
-        r#"
-        echo '{services: {db: {build: ., command: sleep 600, init: true, volumes: ["data:/data"]}}, volumes: {data: }}' >compose.yaml
-        for version in first second; do
-            printf "FROM $IMAGE\nENV VERSION=$version" >Dockerfile
-            minictl up -d --build; minictl compose exec db sh -c 'echo $VERSION >/data/format'
-        done
-        shown() { minictl compose exec db sh -c 'echo $VERSION $(cat /data/format)'; }
-
-        echo n | refuses 'gives up all writes' minictl compose rollback --with-data
-        prints 'second second' shown
-        echo y | minictl compose rollback --with-data
-        prints 'first first' shown; minictl down -v"#,
-    );
-}
-
-fn data_on_the_server_is_never_hidden_by_files_of_the_laptop(program: &str) {
+fn a_project_with_a_relative_bind_mount_is_refused(program: &str) {
     on_laptop(
         program,
         r#"
-        # Runs a script in the service a. The other arguments are the mounts of a and of b.
-        run() {
-            printf 'services:\n  a: {image: "%s", network_mode: none, volumes: [%s]}\n  b: {image: b, volumes: [%s]}' $IMAGE "$2" "${3:-}" >compose.yaml
-            minictl compose run --rm -T a sh -ec "$1" </dev/null
-        }
-        copy=$SERVER_DATA/uploads/shop/files/d; mkdir -p d/s; echo seed | tee d/f d/s/f
-        run 'rm /s/f' ./d/s:/s ./d:/d; prints seed run 'cat /d/f' ./d:/d:ro
-        run 'test ! -e /d/s/f; echo live >/d/f' ./d:/d,./d/s:/s
-        refuses "written to $copy" run true ./d:/d:ro
-        prints live run 'cat /d/f' ./d:/d:ro $copy:/d
-        ln -s d link; refuses 'symbolic link' run true ./d:/d ./link:/d
-        mv d e; for source in e missing; do refuses "written to $copy" run true ./$source:/d; done
-        prints seed run 'cat /e/f' ./e:/e $copy:/d
-        refuses "doesn't exist" run true ./missing:/d:ro
-        echo key >key; chmod 600 key
-        for owner in 7 8; do chown $owner key; prints $owner run 'stat -c %u /key' ./key:/key:ro; done
-        minictl create --name owner -v $copy:/d:ro $IMAGE true
-        refuses Read-only minictl run --rm --volumes-from owner:rw $IMAGE touch /d/f
-        minictl rm owner"#,
+        mounts() { echo "services: {web: {image: '$IMAGE', init: true, command: sleep 600, volumes: ['$1:/data']}}" >compose.yaml; }
+        mkdir data; mounts ./data
+        for command in 'up -d' '--dry-run up' create 'run --rm web true'; do
+            refuses 'only a stack gets a copy of it' minictl compose $command
+        done
+        for source in ../data '~/data' '$HOME/data'; do mounts "$source"; refuses /data minictl up -d; done
+        [ -z "$(minictl ps -aq)" ]
+
+        # An absolute path is one of the server.
+        ssh prod "mkdir $SERVER_DATA/../files; echo served >$SERVER_DATA/../files/page"
+        mounts $(dirname $SERVER_DATA)/files
+        minictl up -d; prints served minictl compose exec web cat /data/page
+        minictl down"#,
     );
 }
 
@@ -253,18 +207,12 @@ fn the_server_uses_the_logins_of_the_laptop_without_storing_them(program: &str) 
     host.minictl("pull 127.0.0.1:5001/app").code(1);
 }
 
-fn one_server_has_its_certificates_and_its_dashboard_on_the_laptop(program: &str) {
+fn the_dashboard_of_a_host_is_served_on_the_laptop(program: &str) {
     on_laptop(
         program,
         r#"
         export MINI_HOST=tester@prod
-        site() { echo "services: {web: {image: '$IMAGE', init: true, command: httpd -f, x-https: {host: shop.localhost, port: 80}}}"; }
-        minictl compose -f <(site) up -d
-        prints shop.localhost minictl certificate ls; prints shop.localhost minictl certificate ls --local
-        minictl certificate root >root.pem; curl -sS --cacert root.pem https://shop.localhost
-        minictl certificate renew shop.localhost
-        minictl certificate settings --directory https://acme.test/directory --ca-file root.pem >settings
-        grep 'For: *this host' settings; grep 'CA file: *set' settings
+        minictl run -d --name web --init $IMAGE sleep 600
         prints web minictl ui
 
         minictl ui --web --listen 127.0.0.2:8700 >link &
@@ -272,7 +220,7 @@ fn one_server_has_its_certificates_and_its_dashboard_on_the_laptop(program: &str
         prints '<title>' curl -sS http://127.0.0.2:8700/
         refuses 'listen on 127.0.0.2:8700' minictl ui --web --listen 127.0.0.2:8700
         kill $!; wait $!
-        minictl compose -f <(site) down"#,
+        minictl rm -f web"#,
     );
 }
 

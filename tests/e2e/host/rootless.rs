@@ -185,7 +185,6 @@ fn a_user_builds_an_image_and_runs_a_compose_file() {
     ann.sh("mkdir site").ok();
     host.write_file("ann/site/Dockerfile", dockerfile);
     host.write_file("ann/site/compose.yaml", compose);
-    // The second container takes the port over from the first.
     for text in ["first", "second"] {
         ann.sh(&format!(
             "cd site; minictl build -q -t site --build-arg TEXT={text} .; minictl up -d"

@@ -322,53 +322,6 @@ fn a_volume_is_backed_up_from_a_full_or_read_only_disk() {
 }
 
 #[test]
-fn a_compose_file_schedules_backups_and_their_problems_are_reported() {
-    let mut host = tests::host!();
-    let image = host.busybox();
-    let backups = host.path("backups");
-    let policy = format!(
-        "{{repo: {}, schedule: '0 0 1 1 *', keep: {{last: 1}}, secret: keys}}",
-        backups.display()
-    );
-    host.write_file("compose.yaml", format!(
-        "name: p\nservices: {{db: {{image: '{image}', init: true, command: sleep 999, volumes: ['v:/d']}}}}\n\
-         volumes: {{v: {{x-backup: {policy}}}}}\nsecrets: {{keys: {{content: RESTIC_PASSWORD=a}}}}"
-    ));
-    host.script("minictl up -d").ok();
-    host.script("mkdir backups; minictl system jobs --run backups; rmdir backups")
-        .ok()
-        .prints("");
-    host.script(r#"sed -i 's/"tried_ms":[0-9a-z]*/"tried_ms":1/' data/volumes/p_v/backup.json"#)
-        .ok();
-    host.minictl("doctor")
-        .code(1)
-        .has("volume p_v: its backup is late");
-    host.minictl("system jobs --run backups")
-        .refused(1, &["does not exist"]);
-    for view in ["doctor", "why db"] {
-        host.minictl(view).code(1).has("its backup has failed");
-    }
-    host.minictl("volume ls")
-        .refused(0, &["its backup has failed"]);
-
-    host.script("mkdir backups; minictl volume backup p_v; minictl volume backup p_v")
-        .ok();
-    assert!(!host.minictl("doctor").stdout.contains("backup"));
-    // A new, empty volume writes only when it is told to, and doesn't push the old backup out.
-    host.script("minictl down -v; minictl up -d").ok();
-    host.minictl("volume backup p_v")
-        .refused(1, &["another writer", "--take-over p_v"]);
-    host.minictl("volume backup --take-over p_v").ok();
-    let owners = host
-        .minictl("volume backups --format {{.Of}} p_v")
-        .ok()
-        .lines();
-    assert!(owners[0].starts_with("another volume"), "{owners:?}");
-    assert_eq!(owners[1..], ["this volume"]);
-    host.script("minictl down").ok();
-}
-
-#[test]
 fn a_snapshot_and_a_restore_survive_a_power_cut() {
     let host = tests::host!();
     let _disk = host.volumes_on("ext4", "400M");
@@ -435,4 +388,19 @@ fn a_file_that_changes_its_shape_between_the_passes_is_copied_exactly() {
             describe(&host, "data/volumes/v/_data")
         );
     }
+}
+
+#[test]
+fn the_snapshots_that_restores_keep_are_a_problem_when_they_pile_up() {
+    let host = tests::host!();
+    host.script("minictl volume create v; minictl volume snapshot --name good v")
+        .ok();
+    let restore = "echo bad >data/volumes/v/_data/file; minictl volume restore v good";
+    for _ in 0..4 {
+        assert!(!host.minictl("doctor").stdout.contains("restores have left"));
+        host.script(restore).ok();
+    }
+    host.minictl("doctor")
+        .code(1)
+        .has("restores have left 4 snapshots");
 }

@@ -41,8 +41,6 @@ fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package
     }
     for name in [
         "/etc/mini/minid.toml",
-        "/lib/systemd/system/mini-jobs.service",
-        "/lib/systemd/system/mini-jobs.timer",
         "/lib/systemd/system/mini-containers.service",
         "/lib/systemd/system/mini-docker.service",
         "/lib/systemd/system/mini-docker.socket",
@@ -136,7 +134,7 @@ fn verified(root: &str) {
         "for unit in basic sysinit network-online multi-user shutdown; do
              cp /lib/systemd/system/$unit.target {root}/lib/systemd/system/
          done
-         systemd-analyze --root={root} verify --man=no --recursive-errors=no minid.service mini-containers.service mini-jobs.service mini-jobs.timer"
+         systemd-analyze --root={root} verify --man=no --recursive-errors=no minid.service mini-containers.service"
     ))
     .ok();
     assert_eq!(said.stderr, "", "{said}");

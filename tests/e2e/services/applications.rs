@@ -343,6 +343,9 @@ fn a_name_is_a_project_or_a_stack_and_stays_that() {
     compose("node1", "one run tool true").refused(1, &["not deployed", "--local"]);
     compose("node1", "one up -d --local").ok();
     compose("node1", "one up -d").ok();
+    compose("node2", "two up -d").refused(1, &["not a manager", "--local"]);
+    cluster.on("node2", "ps -aq").ok().prints("");
+    compose("node2", "two up -d --local").ok();
     compose("node2", "two up -d").ok();
     assert!(!cluster.on("node1", "stack ls").ok().stdout.contains("one"));
     stack_up("one").refused(1, &["`one` is a project on node1"]);

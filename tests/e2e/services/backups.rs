@@ -162,20 +162,14 @@ services:
 volumes: {data: {x-backup: *backup}, reports: {x-backup: *backup}}
 secrets: {keys: {content: RESTIC_PASSWORD=word}}
 END
-        mkdir ../backups; minictl up -d $WHERE; minictl compose exec db touch /d/row
+        mkdir ../backups; minictl up -d; minictl compose exec db touch /d/row
         for volume in shop_data shop_reports; do
             eventually minictl volume backup $volume; minictl volume drill $volume
         done
 
         VERSION=2 minictl up -d
         eventually prints 'runs no later migration' with_stderr minictl volume drill shop_data
-        minictl down -v; rm -r ../backups"#;
+        minictl down -v"#;
 
-    for options in ["--local", ""] {
-        in_shop(
-            &cluster,
-            "node1",
-            &format!("IMAGE={BUSYBOX} WHERE={options}{script}"),
-        );
-    }
+    in_shop(&cluster, "node1", &format!("IMAGE={BUSYBOX}{script}"));
 }

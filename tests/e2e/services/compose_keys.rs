@@ -145,13 +145,15 @@ fn hooks_run_alike_in_a_project_and_in_a_stack() {
         on web 'test -e /scratch/ready'
         is '1 1' on web 'cat /data/stopped'
 
-        code 1 env VERSION=3 HOOK=false minictl up -d
-        eventually is 2 on web 'echo $VERSION'
+        # Only a stack returns to the version that has worked.
+        is_undone() { [ -n \"$LOCAL\" ] || eventually is 2 on web 'echo $VERSION'; }
+        code $FAILED env VERSION=3 HOOK=false minictl up -d
+        is_undone
         refuses 'no cache' env VERSION=4 AFTER='echo no 1 | sed s/1/cache/; false' minictl up -d
-        eventually is 2 on web 'echo $VERSION'
+        is_undone
         minictl down -v";
-    with_file(&cluster, HOOKS, &format!("LOCAL=--local {steps}"));
-    with_file(&cluster, HOOKS, &format!("LOCAL= {steps}"));
+    with_file(&cluster, HOOKS, &format!("LOCAL=--local FAILED=1 {steps}"));
+    with_file(&cluster, HOOKS, &format!("LOCAL= FAILED=3 {steps}"));
 
     let first_hook_fails = "
         export ADMIN=key
@@ -209,7 +211,7 @@ fn up_gives_containers_the_names_labels_and_restarts_of_compose() {
         minictl up -d
         eventually is 'database shop-web-1 shop-web-2' containers
         is 2 minictl exec shop-web-1 sh -c 'echo $VERSION'
-        code 1 env VERSION=3 RUN=false minictl up -d
+        code 3 env VERSION=3 RUN=false minictl up -d
         eventually is 'database shop-web-1 shop-web-2' containers
         is 2 minictl exec shop-web-1 sh -c 'echo $VERSION'
         minictl up -d

@@ -28,22 +28,78 @@ fn run(cluster: &Cluster, script: &str) {
     );
 }
 
+/// `release` moves the tag of `db` in the registry.
+const MOVING_TAG: &str = r#"
+    export NAME=${IMAGE%/*}/db:17 POLICY=missing WEB=1 DB=1
+    release() { printf 'FROM %s\nENV RELEASE=%s' $IMAGE $1 | minictl build -q -t $NAME --push -; }
+    cat >compose.yaml <<END
+x-idle: &idle
+  init: true
+  command: sleep 9999
+  deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}
+services:
+  db: {<<: *idle, image: '$NAME', pull_policy: \$POLICY, environment: [DB]}
+  web: {<<: *idle, image: '$IMAGE', environment: [WEB]}
+END
+    has() { prints $2 minictl compose exec -T "${@:3}" $1 env </dev/null; }
+"#;
+
 #[test]
 fn a_stack_keeps_its_images_until_it_is_asked() {
     let Some(cluster) = cluster(1, 0) else { return };
-    let rest = "release 4; minictl stack up; has db RELEASE=3
+    let script = r#"
+        newest() { minictl compose history --format '{{.Changes}}' | sed -n 1p; }
+        release 1; minictl up -d; db=$(minictl compose ps -q db)
+
+        release 2; minictl compose -p neighbour pull --policy always
+        prints 'nothing would change' minictl compose plan
+        WEB=2; minictl up -d; [ "$(newest)" = 'web: env' ]
+        WEB=3 DB=2; minictl up -d web; has web WEB=3; prints "$db" minictl compose ps -q db
+        minictl compose rollback; has web WEB=2; prints "$db" minictl compose ps -q db
+        minictl up -d; has db DB=2; has db RELEASE=1
+        minictl compose scale db=2; has db RELEASE=1 --index 2
+        minictl compose restart db; prints RELEASE=1 minictl compose run --rm -T db env </dev/null
+        minictl up -d --force-recreate; has db RELEASE=1
+
+        minictl compose pull --policy always; minictl up -d web; has db RELEASE=1
+        minictl up -d; has db RELEASE=2; [ "$(newest)" = 'db: image' ]
+        minictl compose rollback; WEB=4; minictl up -d; has db RELEASE=1
+        minictl up -d --pull always; has db RELEASE=2
+
+        release 3; minictl compose -p neighbour pull --policy always
+        POLICY=if_not_present minictl up -d; has db RELEASE=2
+        POLICY=always minictl up -d; has db RELEASE=3
+
+        release 4; minictl stack up; has db RELEASE=3
         POLICY=never minictl stack up; has db RELEASE=3
-        minictl stack deploy; has db RELEASE=4";
-    run(&cluster, &[include_str!("../moved-tags"), rest].concat());
+        minictl stack deploy; has db RELEASE=4"#;
+    run(&cluster, &[MOVING_TAG, script].concat());
 }
 
 #[test]
 fn a_project_keeps_its_images_also_when_it_becomes_a_stack() {
     let Some(cluster) = cluster(1, 0) else { return };
-    let script = include_str!("../moved-tags").replacen("up -d", "up -d --local", 1);
-    let rest = "release 4; minictl compose -p neighbour pull --policy always
-        minictl compose adopt --apply; minictl up -d; has db RELEASE=3";
-    run(&cluster, &(script + rest));
+    let script = r#"
+        release 1; minictl up -d --local; db=$(minictl compose ps -q db)
+
+        release 2; minictl compose -p neighbour pull --policy always
+        prints 'nothing would change' minictl compose plan
+        WEB=2 DB=2; minictl up -d web; has web WEB=2; prints "$db" minictl compose ps -q db
+        minictl up -d; has db DB=2; has db RELEASE=1
+        minictl compose scale db=2; has db RELEASE=1 --index 2
+        minictl compose restart db; prints RELEASE=1 minictl compose run --rm -T db env </dev/null
+        minictl up -d --force-recreate; has db RELEASE=1
+
+        minictl compose pull --policy always; minictl up -d web; has db RELEASE=1
+        minictl up -d; has db RELEASE=2
+
+        release 3; minictl compose -p neighbour pull --policy always
+        POLICY=if_not_present minictl up -d; has db RELEASE=2
+        POLICY=always minictl up -d; has db RELEASE=3
+
+        release 4; minictl compose -p neighbour pull --policy always
+        minictl compose adopt --apply; minictl up -d; has db RELEASE=3"#;
+    run(&cluster, &[MOVING_TAG, script].concat());
 }
 
 #[test]
@@ -52,7 +108,7 @@ fn writable_files_are_edited_and_rolled_back() {
     cluster
         .on("node1", "node update --availability pause node1")
         .ok();
-    run(&cluster, include_str!("../edited-files"));
+    run(&cluster, include_str!("edited-files"));
 }
 
 #[test]

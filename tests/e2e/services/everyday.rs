@@ -27,7 +27,7 @@ services:
 END
     page() { curl -sS -w ' %{http_code}' -H 'Host: shop.test' http://$SERVER:8080/; }
     story() { minictl why db --since 1h || true; }
-    minictl up -d --wait
+    minictl up -d --wait ${LOCAL:-}
 "#;
 
 const NAMES: &str = r#"
@@ -95,17 +95,16 @@ const SCALING: &str = r#"
     minictl compose scale web=1
 "#;
 
-/// `UNDONE` is the exit code of an `up` whose release has been undone.
 const TIMELINE: &str = r#"
     prints 'deployment 2 of shop began' story
     eventually prints 'web was switched off' story; prints 'web was switched on' story
 
-    code $UNDONE env V='3; exit 5' minictl up -d --wait
+    code 3 env V='3; exit 5' minictl up -d --wait
     prints 'deployment 3 of shop began' story; prints 'result: ' story
     eventually prints 'web exited with code 5' story
 
     echo 'services: {web: {healthcheck: {test: exit 1, interval: 100ms, retries: 1}}}' >../sick.yaml
-    code $UNDONE minictl compose -f compose.yaml -f ../sick.yaml up -d --wait
+    code 3 minictl compose -f compose.yaml -f ../sick.yaml up -d --wait
     eventually prints 'web became unhealthy' story
     refuses 'did you mean `web`' minictl stats --since 1h wep
 "#;
@@ -116,8 +115,10 @@ fn script(server: &str, parts: &[&str]) -> String {
 
 #[test]
 fn a_project_has_one_name_for_each_service() {
-    let Some(cluster) = cluster(1, 0) else { return };
-    cluster.on("node1", "cluster leave --force").ok();
+    let Some(mut cluster) = Cluster::unjoined_hosts(1) else {
+        return;
+    };
+    cluster.registry(&["node1"]);
 
     let exact_name = r#"
         minictl pause db; minictl unpause db; minictl kill db; minictl stop web
@@ -129,29 +130,15 @@ fn a_project_has_one_name_for_each_service() {
         mkdir ../blog; cp compose.yaml ../blog
         (cd ../blog; refuses 'not deployed yet' minictl why web; refuses 'has no container' minictl stop web)
 
-        prints 'in maintenance' sh -c 'minictl maintenance on; minictl doctor'
-        prints 'is in maintenance' sh -c 'minictl ps 2>&1'
-        eventually prints 'maintenance shop.test' minictl ui
-        minictl cluster init; refuses 'maintenance off' minictl compose adopt --apply
-        minictl cluster leave --force
-        minictl down; minictl up -d --wait; prints 'page 1' page
+        for verb in 'maintenance on' 'compose history' 'compose rollback'; do refuses 'only for a stack' minictl $verb; done
 
         minictl run -d --name db --init $IMAGE sleep 999; prints 0 minictl exec db id -u
         code 1 sh -c 'minictl exec db id -u | grep 1000'
         refuses 'one command for each' minictl stop web db
         refuses 'did you mean `web`' minictl logs wep
         minictl rm -f db; minictl down; [ -z "$(minictl ps -aq)" ]"#;
-    let parts = [
-        NAMES,
-        PORT_FORWARD,
-        DEBUG,
-        MAINTENANCE,
-        SCALING,
-        "UNDONE=1",
-        TIMELINE,
-        exact_name,
-    ];
-    in_shop(&cluster, "node1", &script("127.0.0.1", &parts));
+    let script = script("127.0.0.1", &[NAMES, PORT_FORWARD, DEBUG, exact_name]);
+    in_shop(&cluster, "node1", &format!("LOCAL=--local; {script}"));
 }
 
 #[test]
@@ -161,6 +148,12 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
     let manager = address("node1");
     let lab = SshLab::start(&cluster, "node3", &[("node1", &manager)]);
 
+    let requests = "eventually prints shop_web minictl requests shop.test --format '{{.Service}}'";
+    let maintenance_until_down = r#"
+        minictl maintenance on; prints 'in maintenance' sh -c 'minictl doctor || true'
+        eventually prints 'maintenance shop.test' sh -c 'minictl ui || true'
+        minictl down; minictl up -d --wait; prints 'page 1' page
+"#;
     let refused_login = r#"
         code 1 minictl -H stranger@node1 node ls 2>../said
         [ $(grep -c 'Permission denied' ../said) = 1 ]; code 1 grep -i 'broken pipe' ../said"#;
@@ -170,8 +163,9 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
         DEBUG,
         MAINTENANCE,
         SCALING,
-        "UNDONE=3",
         TIMELINE,
+        requests,
+        maintenance_until_down,
         refused_login,
     ];
     lab.laptop(&shop_script(&cluster, &script(&manager, &parts)))

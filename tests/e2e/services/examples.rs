@@ -62,21 +62,26 @@ impl<'a> Example<'a> {
 
 #[test]
 fn the_site_gets_a_certificate() {
-    let host = tests::host!();
-    host.write_file(
+    let Some(cluster) = Cluster::unjoined_hosts(1) else {
+        return;
+    };
+    let host = cluster.host();
+    let hosts = host.write_file(
         "hosts",
         "127.0.0.1 localhost acme.test example.org www.example.org\n",
     );
-    host.script("mount --bind hosts /etc/hosts").ok();
+    cluster
+        .sh("node1", &format!("mount --bind {hosts:?} /etc/hosts"))
+        .ok();
     let acme = AcmeServer::start(
-        |program| host.command(program),
+        |program| cluster.command("node1", program),
         host.path("acme"),
         "pebble",
         &[],
     );
-    host.minictl(&*acme.settings).ok();
-    let shell = || host.command("/bin/sh");
-    let example = Example::copy("https-site", &host, &shell);
+    cluster.on("node1", &*acme.settings).ok();
+    let shell = || cluster.command("node1", "sh");
+    let example = Example::copy("https-site", host, &shell);
 
     example.run(&example.block(0));
     example
@@ -86,14 +91,17 @@ fn the_site_gets_a_certificate() {
         ))
         .has("Hello over HTTPS")
         .has("https://example.org/");
-    example.run("minictl down; umount /etc/hosts");
+    example.run("minictl down");
 }
 
 #[test]
 fn the_application_is_restored_after_a_bad_migration() {
-    let host = tests::host!();
-    let shell = || host.command("/bin/sh");
-    let example = Example::copy("postgres-app", &host, &shell);
+    let Some(cluster) = Cluster::unjoined_hosts(1) else {
+        return;
+    };
+    let host = cluster.host();
+    let shell = || cluster.command("node1", "sh");
+    let example = Example::copy("postgres-app", host, &shell);
     let notes = || example.run("curl -sSf 127.0.0.1:8000");
     let counted = r#"[{"text": "my first note", "words": 3}]"#;
 
@@ -139,11 +147,13 @@ fn prometheus_finds_problems_with_the_alert_rules() {
     cluster.eventually("the node is scraped", || {
         ask("targets").find(r#""health":"up""#)
     });
-    cluster.eventually("only these two rules match", || {
+    cluster.eventually("there are only these three alerts", || {
         let found = ask("alerts");
         found.find("service web has a problem (failing)")?;
-        found.find("once has a problem (failing)")?;
-        (found.matches("alertname").count() == 2).then_some(())
+        // The container is on the list of its host, and on that of the cluster.
+        found.find("container once has a problem (failing)")?;
+        found.find("once has a problem (failing); run minictl doctor there")?;
+        (found.matches("alertname").count() == 3).then_some(())
     });
     example.run("minictl down -v; minictl rm once");
 }

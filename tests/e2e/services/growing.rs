@@ -1,7 +1,6 @@
-//! Projects become stacks: `minictl compose adopt`, and what a cluster takes over from its host.
+//! Projects become stacks: `minictl compose adopt`.
 
 use tests::Cluster;
-use tests::cluster::program;
 use tests::cluster_registry::BUSYBOX;
 use tests::sshd::SshLab;
 
@@ -49,7 +48,7 @@ fn with_data(managers: usize, workers: usize) -> Option<Cluster> {
 }
 
 #[test]
-fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_backups() {
+fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_snapshots() {
     let Some(cluster) = with_data(1, 2) else {
         return;
     };
@@ -57,29 +56,35 @@ fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_backups
     let manager = address("node1");
     let lab = SshLab::start(&cluster, "node3", &[("node1", &manager)]);
     let script = format!(
-        r#"{WITH_ROWS}
-        minictl volume backup shop_named
+        r#"
+        on() {{ minictl compose exec db "$@"; }}
+        rows() {{ on sh -c 'echo $(cat /named/rows /own/rows)'; }}
+        refuses 'only a stack gets a copy' minictl up -d --local
+        sed -i "s|, './data:.*]|]|" compose.yaml
+        prints 'needs a server' with_stderr minictl up -d --local --wait
+        on sh -c 'echo early >/named/rows'; minictl volume snapshot --name early shop_named
+        on sh -c 'echo named >/named/rows; echo own >/own/rows'
+
         eventually prints 'belongs to project shop' minictl volume ls
         minictl compose adopt >../plan; prints shop-db-1 minictl compose ps
-        for words in 'service db has data' 'volume shop_named stays' './data is copied' '/own of shop_db' 'shop-db:latest is pushed'; do
+        for words in 'volume shop_named stays' '/own of shop_db' 'shop-db:latest is pushed'; do
             grep -F "$words" ../plan
         done
 
-        minictl compose adopt --apply
-        prints 'project cache=2 page' rows; prints seed on cat /data/seed
+        minictl compose adopt --apply; prints 'named own' rows
         prints 'nothing to change' minictl up -d
         refuses 'is a stack already' minictl compose adopt --apply
-        echo cache=3 >db.conf; refuses 'have changed ./db.conf' minictl up -d; echo -n cache=1 >db.conf
-        minictl volume backup shop_named; [ $(minictl volume backups --format '{{{{.ID}}}}' shop_named | wc -l) = 2 ]
+        minictl volume backup shop_named
+        minictl volume restore --only shop_named early; prints 'early own' rows
 
         minictl volume move shop_named node2
-        prints node2 minictl compose ps; prints 'project cache=2 page' rows
+        prints node2 minictl compose ps; prints 'early own' rows
         echo 'services: {{web: {{image: "{BUSYBOX}", init: true, command: sleep 9999}}}}' >../next.yaml
         for verb in 'up -d --local' adopt down; do minictl compose -f ../next.yaml -p next $verb; done
-        minictl down; minictl up -d; prints shop minictl stack ls; prints 'project cache=2 page' rows"#
+        minictl down; minictl up -d; prints shop minictl stack ls; prints 'early own' rows"#
     );
     lab.laptop(&shop_script(&cluster, &script)).ok();
-    let left = "minictl ps -aq; cd $MINI_DATA_ROOT; find adopt/projects deployments networks -mindepth 1; find volumes uploads -name rows ! -path 'volumes/_*'";
+    let left = "minictl ps -aq; cd $MINI_DATA_ROOT; find adopt/projects networks -mindepth 1; find volumes -name rows ! -path 'volumes/_*'";
     cluster.sh("node1", left).ok().prints("");
 }
 
@@ -182,64 +187,4 @@ volumes: {{cache: }}"
         prints VERSION=2 minictl compose exec db env; prints VERSION=1 minictl compose exec tool env
         prints 'shop_cache on node1  Removed' with_stderr minictl down -v"#;
     in_shop(&cluster, "node1", script);
-}
-
-#[test]
-fn sites_keep_their_certificates_and_lose_no_request() {
-    let Some(cluster) = cluster(1, 0) else {
-        return;
-    };
-    let probe = program("probe");
-    let file = format!(
-        "x-probe: &probe {{image: '{BUSYBOX}', volumes: ['{probe}:/probe:ro'], deploy: {{update_config: {{monitor: 100ms}}}}}}
-services:
-  web:
-    <<: *probe
-    command: [/probe, serve, '80', graceful, $COMPOSE_PROJECT_NAME]
-    x-https: {{host: '${{SITE:-$COMPOSE_PROJECT_NAME}}.localhost', port: 80}}
-  api: {{<<: *probe, command: [/probe, serve, '80', graceful, api]}}"
-    );
-    cluster.host().write_file("shop/compose.yaml", file);
-    let own = address("node1");
-    in_shop(
-        &cluster,
-        "node1",
-        &format!(
-            r#"
-        minictl cluster leave --force
-        for name in one two; do minictl up -d -p $name; done
-        minictl certificate root >../root.pem
-        minictl alert set --webhook http://127.0.0.1:9/hook --after 1h --name production
-        visit() {{ curl -sSf --cacert ../root.pem "${{@:2}}" https://$1.localhost; }}
-        serial() {{ visit $1 -o /dev/null -w '%{{certs}}' | grep '^Serial Number'; }}
-        before="$(serial one) $(serial two)"
-        set +x
-        for name in one two; do
-            while [ ! -e ../enough ]; do visit $name -X POST >/dev/null && echo ok || echo failed; done >../$name.log &
-        done
-        trap 'touch ../enough; wait' EXIT
-        set -x
-
-        prints 'has the certificates of this host' minictl cluster init --advertise-addr {own}
-        minictl certificate root | cmp - ../root.pem; prints production minictl alert status
-        minictl up -d -p new; prints new visit new
-        SITE=one refuses '`one/web` of a project on node1 has the same host' minictl up -d -p thief
-        SITE=new refuses '`new_web` of the cluster has the same host' minictl up -d -p thief --local
-
-        prints 'serves until the stack is ready' minictl compose -p one adopt --apply
-        prints api minictl compose -p two exec web wget -qO- api
-        prints api minictl compose -p one exec web wget -qO- api
-        minictl compose -p two adopt --apply
-        minictl down -p new; prints two visit two
-        touch ../enough; wait
-        [ "$(sort -u ../one.log ../two.log)" = ok ]; [ "$(serial one) $(serial two)" = "$before" ]
-
-        # Each side can leave the proxy to the other, and gets it back when that is killed.
-        minictl up -d -p last --local
-        kill -9 $(ss -Hxlp | sed -n '/ingress.sock/s/.*pid=\([0-9]*\).*/\1/p')
-        eventually visit last; eventually visit one
-        minictl down -p one; minictl down -p two; prints last visit last
-        minictl down -p last; eventually refuses 'connect' visit last"#
-        ),
-    );
 }

@@ -1,5 +1,4 @@
-//! Sites, requests and the history. Three incidents are planted, and explained in the same way on
-//! one host and in a cluster.
+//! Sites, requests and the history. Three incidents are planted, and explained.
 
 use std::process::Command;
 use std::time::Duration;
@@ -7,7 +6,6 @@ use std::time::Duration;
 use serde_json::Value;
 use tests::cluster::program;
 use tests::cluster_registry::BUSYBOX;
-use tests::sshd::Sshd;
 use tests::{Cluster, Host, Output, Running, wait};
 
 use crate::services::kit::address;
@@ -98,9 +96,8 @@ impl<'a> Shell<'a> {
     }
 }
 
-/// `operator` types the commands, and half of the requests come in at `other`. `task` is the name
-/// of the site's task.
-fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>, task: &str) {
+/// `operator` types the commands, and half of the requests come in at `other`.
+fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>) {
     operator.host.write_file("compose.yaml", SHOP);
     operator.run("mkdir marks; minictl up -d --wait").ok();
     let follower = operator.spawn("exec minictl requests -f --status 5xx");
@@ -133,7 +130,7 @@ fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>, task: &str) 
         ),
         (
             "--status 500 -n 1 --format '{{.Task}}, {{.Version}}, {{.Client}}'",
-            &format!("{task}, deployment 1, 127.0.0.1"),
+            "shop_web.1, deployment 1, 127.0.0.1",
         ),
         ("private.test --format '{{.Client}}'", "-\n-"),
         ("shop.test --slower-than 1h --format json", ""),
@@ -176,25 +173,6 @@ fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>, task: &str) 
 }
 
 #[test]
-fn three_incidents_are_explained_on_a_host_without_a_daemon() {
-    let mut host = tests::host!();
-    let image = host.busybox();
-    host.minictl(["tag", &image, BUSYBOX]).ok();
-    let shell = Shell::of_host(&host);
-    explain_three_incidents(&shell, &shell, "shop-web-1");
-
-    shell.run("minictl down").ok();
-    host.reboot();
-    let sshd = Sshd::start(&host, "");
-    let over_ssh = |words: &str| {
-        sshd.laptop(&format!("minictl -H ssh://server {words}"))
-            .wait()
-    };
-    over_ssh("requests shop.test --by status --status 5xx --format {{.Requests}}").prints("10");
-    over_ssh("stats --since 30d shop/cache --format {{.OOMKills}}").prints("1");
-}
-
-#[test]
 fn three_incidents_are_explained_in_a_cluster() {
     let options = "--metrics-address 127.0.0.1:9323";
     let Some(mut cluster) = Cluster::start_with_options(1, 1, "node1", options) else {
@@ -204,7 +182,7 @@ fn three_incidents_are_explained_in_a_cluster() {
     let hook = webhook(cluster.host(), cluster.command("node1", "python3"));
     let manager = Shell::of_node(&cluster, "node1");
     let worker = Shell::of_node(&cluster, "node2");
-    explain_three_incidents(&manager, &worker, "shop_web.1");
+    explain_three_incidents(&manager, &worker);
 
     manager.run(&format!("minictl {SET} --after 0")).ok();
     cluster.eventually("the alert has the same text", || {

@@ -65,7 +65,7 @@ volumes: {{data: }}"
             format!("compose -p notes -f {} {words}", file.display()),
         )
     };
-    compose("up -d db").ok();
+    compose("up -d --local db").ok();
     deploy(&cluster, "notes", "db", "").refused(1, &["`notes` is a project on node2"]);
     let volume = "name: notes_data";
     deploy(&cluster, "other", "db", volume).refused(1, &["` on node2", "db of project notes"]);

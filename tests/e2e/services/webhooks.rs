@@ -7,7 +7,7 @@ use tests::cluster_registry::BUSYBOX;
 use tests::wait::eventually;
 use tests::{Cluster, Host, Running};
 
-use crate::services::kit::create;
+use crate::services::kit::{cluster, create};
 
 testkit::module_settings!(tier = ci);
 
@@ -41,6 +41,21 @@ fn expect(hooks: &[Running], expected: &[&str]) -> Vec<Value> {
     alerts
 }
 
+/// Creates a service that no node can run, because none has this value in a label.
+#[track_caller]
+fn misplace(cluster: &Cluster, name: &str, value: &str) {
+    let flags = format!("-d --no-resolve-image --constraint node.labels.gpu=={value}");
+    create(cluster, name, &flags, &[BUSYBOX]).ok();
+}
+
+#[track_caller]
+fn wait_for_doctor(cluster: &Cluster, words: &str) {
+    cluster.eventually(&format!("doctor says {words:?}"), || {
+        let shown = cluster.on("node1", "doctor");
+        (shown.code == 1 && shown.stdout.contains(words)).then_some(())
+    });
+}
+
 #[test]
 fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
     let Some(cluster) = Cluster::start(3, 0) else {
@@ -55,17 +70,8 @@ fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
             .map(|hook| hook.stdout().matches(text).count())
             .sum::<usize>()
     };
-    let misplace = |name| {
-        create(
-            &cluster,
-            name,
-            "-d --no-resolve-image --constraint node.labels.gpu==yes",
-            &[BUSYBOX],
-        )
-        .ok()
-    };
     cluster.on("node2", format!("{SET} --after 1s")).ok();
-    misplace("early");
+    misplace(&cluster, "early", "yes");
     let alerts = expect(&hooks, &["firing service early"]);
     assert!(
         alerts[0]["why"].to_string().contains("next: compare"),
@@ -74,7 +80,7 @@ fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
     cluster.on("node2", "alert test").ok();
 
     host.write_file("mode", "500");
-    misplace("late");
+    misplace(&cluster, "late", "yes");
     cluster.eventually("doctor shows the failure", || {
         cluster
             .on("node2", "doctor")
@@ -120,130 +126,110 @@ fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
 }
 
 #[test]
-fn a_host_keeps_its_alerts_until_the_webhook_accepts_them() {
-    let mut host = tests::host!();
-    let image = host.busybox();
-    let hooks = [webhook(&host, host.command("python3"))];
-    host.minictl(format!("{SET} --after 0")).ok();
-    for name in ["aa", "bb"] {
-        host.minictl(format!("run --name {name} {image} ls /swordfish"))
-            .code(1);
-    }
-    for (mode, words) in [("hang", "does not answer"), ("302", "answers 302")] {
-        host.write_file("mode", mode);
-        host.minictl("alert check").refused(1, &[words]);
-        host.minictl("doctor").code(1).has(words);
-    }
+fn a_crashing_container_of_a_worker_is_an_alert_that_waits_for_the_webhook() {
+    let Some(cluster) = cluster(1, 1) else {
+        return;
+    };
+    let host = cluster.host();
+    let hooks = [webhook(host, cluster.command("node1", "python3"))];
+    let run = format!("run -d --restart always --name crash {BUSYBOX} ls /swordfish");
+    cluster.on("node2", run).ok();
+    wait_for_doctor(&cluster, "container crash");
+
+    host.write_file("mode", "302");
+    cluster.on("node1", format!("{SET} --after 0")).ok();
+    wait_for_doctor(&cluster, "answers 302");
+    host.write_file("mode", "hang");
+    wait_for_doctor(&cluster, "does not answer");
     assert_eq!(hooks[0].stdout(), "ready\n", "there is no heartbeat");
 
-    // As after a reboot, and then twice at once.
     host.write_file("mode", "");
-    host.sh(&format!("rm {}/alerts.json", host.run_root().display()))
-        .ok();
-    for check in [host.spawn("alert check"), host.spawn("alert check")] {
-        check.wait().ok();
-    }
-    host.minictl("rm aa bb").ok();
-    host.minictl("alert check").ok();
+    let alerts = expect(&hooks, &["firing container crash"]);
+    let alert = alerts[0].to_string();
+    assert!(alert.contains("on node2: "), "{alert}");
+    assert!(alert.contains("minictl logs crash"), "{alert}");
+    assert!(!alert.contains("swordfish"), "{alert}");
+
+    cluster.on("node2", "rm -f crash").ok();
     expect(
         &hooks,
-        &[
-            "firing container aa",
-            "firing container bb",
-            "resolved container aa",
-            "resolved container bb",
-        ],
+        &["firing container crash", "resolved container crash"],
     );
-    let printed = hooks[0].stdout();
-    assert_eq!(printed.matches("\"source\"").count(), 2, "{printed}");
-    assert!(
-        printed.contains("next: ") && !printed.contains("swordfish"),
-        "{printed}"
-    );
-    host.minictl("alert off").ok();
+    cluster.on("node1", "doctor").ok();
 }
 
 #[testkit::settings(tier = release)]
 #[test]
 fn an_acknowledged_problem_is_shown_but_neither_sent_nor_called_resolved() {
-    let mut host = tests::host!();
-    let image = host.busybox();
-    let hooks = [webhook(&host, host.command("python3"))];
+    let Some(cluster) = Cluster::start(1, 0) else {
+        return;
+    };
+    let on_server = |words: &str| cluster.on("node1", words);
+    let hooks = [webhook(cluster.host(), cluster.command("node1", "python3"))];
     for name in ["aa", "bb"] {
-        host.minictl(format!("run --name {name} {image} false"))
-            .code(1);
+        misplace(&cluster, name, "yes");
+        wait_for_doctor(&cluster, &format!("service {name}"));
     }
-    host.minictl("alert ack aa disk")
-        .refused(1, &["`aa failing`"]);
+    on_server("alert ack aa disk").refused(1, &["`aa failing`"]);
 
-    host.minictl("alert ack aa").ok();
-    host.minictl(format!("{SET} --after 0")).ok();
-    host.minictl("alert check").ok();
-    expect(&hooks, &["firing container bb"]);
-    host.minictl("doctor")
-        .code(1)
-        .has("acknowledged for another");
+    on_server("alert ack aa").ok();
+    on_server(&format!("{SET} --after 0")).ok();
+    expect(&hooks, &["firing service bb"]);
+    on_server("doctor").code(1).has("acknowledged for another");
 
-    host.minictl("alert ack bb failing --for 3d").ok();
-    host.minictl("alert status")
+    on_server("alert ack bb failing --for 3d").ok();
+    on_server("alert status")
         .ok()
         .has("bb (failing): acknowledged");
-    host.minictl("alert ack aa --for 0").ok();
-    host.minictl("alert check").ok();
-    expect(&hooks, &["firing container bb", "firing container aa"]);
-
-    host.minictl("alert ack bb --for 0").ok();
-    host.minictl("rm aa bb").ok();
-    host.minictl("alert off").ok();
+    on_server("alert ack aa --for 0").ok();
+    expect(&hooks, &["firing service bb", "firing service aa"]);
 }
 
+#[testkit::settings(tier = release)]
 #[test]
-fn a_host_reports_its_full_disk_once() {
-    let host = tests::host!();
-    let hooks = [webhook(&host, host.command("python3"))];
-    host.script(&format!(
-        "mkdir small; mount -t tmpfs -o size=4m tmpfs small; trap 'umount -l small' EXIT
-        export MINI_DATA_ROOT=$PWD/small/data
-        minictl {SET} --after 0
-        cat /dev/zero >small/filler || true
-        minictl alert check && minictl alert check && minictl alert test && minictl alert off"
-    ))
-    .ok();
-    let alerts = expect(&hooks, &["firing this host", "test "]);
+fn a_single_server_reports_its_full_disk_once() {
+    let Some(cluster) = Cluster::unjoined_hosts(1) else {
+        return;
+    };
+    cluster.lab("kill", "node1").ok();
+    cluster
+        .sh("node1", "mount -t tmpfs -o size=400m tmpfs $MINI_DATA_ROOT")
+        .ok();
+    cluster.lab("start", "node1").ok();
+    let hooks = [webhook(cluster.host(), cluster.command("node1", "python3"))];
+    let set = cluster.on("node1", format!("{SET} --after 0")).ok();
+    assert!(set.stderr.contains("cluster of one node"), "{set}");
+
+    cluster
+        .sh("node1", "cat /dev/zero >$MINI_DATA_ROOT/filler || true")
+        .ok();
+    expect(&hooks, &["firing node1"]);
+    cluster.on("node1", "alert test").ok();
+    let alerts = expect(&hooks, &["firing node1", "test "]);
     assert_eq!(alerts[0]["problems"][0], "disk");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_message_that_is_refused_for_its_length_blocks_no_alert() {
-    let mut host = tests::host!();
-    let image = host.busybox();
-    let hooks = [webhook(&host, host.command("python3"))];
-    host.write_file("mode", "short");
-    host.minictl(format!("{SET} --after 0")).ok();
-    let check = "--health-cmd 'printf %0900d 0; false' --health-interval 50ms";
+    let Some(cluster) = Cluster::start(1, 0) else {
+        return;
+    };
+    let hooks = [webhook(cluster.host(), cluster.command("node1", "python3"))];
+    cluster.host().write_file("mode", "short");
     for name in ["aa", "bb", "cc"] {
-        host.minictl(format!(
-            "run -d --name {name} --network none {check} {image} sleep 999"
-        ))
-        .ok();
+        misplace(&cluster, name, &"0".repeat(900));
+        wait_for_doctor(&cluster, &format!("service {name}"));
     }
-    eventually("all are unhealthy", || {
-        let listed = host.minictl("ps").ok().stdout;
-        (listed.matches("(unhealthy)").count() == 3).then_some(())
-    });
-    host.minictl("alert check").ok();
-    host.minictl("rm -f aa bb cc").ok();
-    host.minictl("alert check").ok();
-    expect(
-        &hooks,
-        &[
-            "firing container aa",
-            "firing container bb",
-            "firing container cc",
-            "resolved container aa",
-            "resolved container bb",
-            "resolved container cc",
-        ],
-    );
-    host.minictl("alert off").ok();
+
+    cluster.on("node1", format!("{SET} --after 0")).ok();
+    let firing = [
+        "firing service aa",
+        "firing service bb",
+        "firing service cc",
+    ];
+    expect(&hooks, &firing);
+
+    cluster.on("node1", "service rm aa").ok();
+    expect(&hooks, &[&firing[..], &["resolved service aa"]].concat());
 }

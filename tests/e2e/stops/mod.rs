@@ -1,4 +1,4 @@
-//! How tasks stop, as their clients see it. Each case runs as a project and as a stack.
+//! How tasks stop, as their clients see it.
 
 mod releases;
 
@@ -11,54 +11,33 @@ const VOLUME: &str = "volumes: [*code, 'data:/data']";
 
 testkit::module_settings!(tier = release, speed = slow);
 
-/// The application `shop`, whose only service `web` runs Node.js.
-enum Shop {
-    Project(Box<Host>),
-    Stack(Box<Cluster>),
+/// The stack `shop` on a cluster of one node. Its only service `web` runs Node.js.
+struct Shop {
+    cluster: Cluster,
 }
 
 impl Shop {
-    fn project() -> Option<Shop> {
-        let mut host = Host::start()?;
-        host.pull_prebuilt("blog-app");
-        Some(Shop::Project(Box::new(host)).with_code())
-    }
-
-    fn stack() -> Option<Shop> {
+    fn start() -> Option<Shop> {
         let mut cluster = Cluster::start(1, 0)?;
         cluster.registry(&["node1"]).serve("blog-app");
-        Some(Shop::Stack(Box::new(cluster)).with_code())
-    }
 
-    fn with_code(self) -> Shop {
-        self.host()
-            .write_file("shop/server.js", include_str!("server.js"));
-        self.host()
-            .write_file("shop/worker.js", include_str!("worker.js"));
-        self.host()
-            .write_file("shop/slow-start.js", include_str!("slow-start.js"));
-        self.host()
-            .write_file("shop/release.js", include_str!("release.js"));
-        self
+        let host = cluster.host();
+        host.write_file("shop/server.js", include_str!("server.js"));
+        host.write_file("shop/worker.js", include_str!("worker.js"));
+        host.write_file("shop/slow-start.js", include_str!("slow-start.js"));
+        host.write_file("shop/release.js", include_str!("release.js"));
+        Some(Shop { cluster })
     }
 
     fn host(&self) -> &Host {
-        match self {
-            Shop::Project(host) => host,
-            Shop::Stack(cluster) => cluster.host(),
-        }
+        self.cluster.host()
     }
 
     fn spawn(&self, script: &str) -> Running {
         let script = format!("cd {}; {script}", self.host().path("shop").display());
-        match self {
-            Shop::Project(host) => host.spawn_script(&script),
-            Shop::Stack(cluster) => {
-                let mut command = cluster.command("node1", "sh");
-                command.args(["-ec", &script]);
-                Running::start(command)
-            }
-        }
+        let mut command = self.cluster.command("node1", "sh");
+        command.args(["-ec", &script]);
+        Running::start(command)
     }
 
     #[track_caller]
@@ -100,11 +79,7 @@ volumes: {{data: {{}}}}",
             code.display()
         );
         self.host().write_file("shop/compose.yaml", file);
-        let command = match self {
-            Shop::Project(_) => "minictl up -d",
-            Shop::Stack(_) => "minictl stack up -c compose.yaml shop",
-        };
-        self.spawn(command).wait()
+        self.spawn("minictl stack up -c compose.yaml shop").wait()
     }
 
     #[track_caller]
@@ -119,11 +94,9 @@ volumes: {{data: {{}}}}",
 
     /// Returns the list of its tasks, in lower case.
     fn tasks(&self) -> String {
-        let list = self.run(match self {
-            Shop::Project(_) => "minictl compose ps",
-            Shop::Stack(_) => "minictl service ps shop_web",
-        });
-        list.text().to_lowercase()
+        self.run("minictl service ps shop_web")
+            .text()
+            .to_lowercase()
     }
 
     /// Sends slow POSTs during a change, and requires that all succeed.
@@ -155,51 +128,14 @@ volumes: {{data: {{}}}}",
     }
 }
 
-impl Drop for Shop {
-    fn drop(&mut self) {
-        if let Shop::Project(_) = self {
-            self.spawn("minictl down -v -t 0").wait();
-        }
-    }
-}
-
 #[track_caller]
 fn prints(running: &Running, text: &str) {
     eventually(text, || running.stdout().contains(text).then_some(()));
 }
 
-/// Makes two tests of each case.
-macro_rules! in_both_modes {
-    ($($case:ident),*) => {$(
-        mod $case {
-            #[test]
-            fn project() {
-                let Some(shop) = super::Shop::project() else { return };
-                super::$case(&shop);
-            }
-
-            #[test]
-            fn stack() {
-                let Some(shop) = super::Shop::stack() else { return };
-                super::$case(&shop);
-            }
-        }
-    )*};
-}
-use in_both_modes;
-
-in_both_modes!(
-    requests_wait_for_the_successor_of_a_task_that_is_killed,
-    restarting_and_scaling_down_lose_no_request,
-    endless_streams_end_cleanly,
-    an_upload_outlasts_an_update_or_is_reported,
-    a_task_that_stops_first_serves_until_its_upload_has_ended,
-    a_worker_finishes_its_job_or_is_reported,
-    a_program_that_is_still_starting_gets_its_stop_signal,
-    one_old_task_stays_in_reserve
-);
-
-fn requests_wait_for_the_successor_of_a_task_that_is_killed(shop: &Shop) {
+#[test]
+fn requests_wait_for_the_successor_of_a_task_that_is_killed() {
+    let Some(shop) = Shop::start() else { return };
     // As process 1, Node.js serves until SIGKILL.
     shop.up(1, &format!("{SITE}, {VOLUME}, init: false"));
     shop.serves(1);
@@ -211,7 +147,9 @@ fn requests_wait_for_the_successor_of_a_task_that_is_killed(shop: &Shop) {
     assert!(!update.stderr.contains("killed"), "{update}");
 }
 
-fn restarting_and_scaling_down_lose_no_request(shop: &Shop) {
+#[test]
+fn restarting_and_scaling_down_lose_no_request() {
+    let Some(shop) = Shop::start() else { return };
     let replicas = |count| format!("{SITE}, deploy: {{replicas: {count}}}");
     shop.up(1, &replicas(2));
     shop.serves(1);
@@ -221,7 +159,9 @@ fn restarting_and_scaling_down_lose_no_request(shop: &Shop) {
     });
 }
 
-fn endless_streams_end_cleanly(shop: &Shop) {
+#[test]
+fn endless_streams_end_cleanly() {
+    let Some(shop) = Shop::start() else { return };
     let keys = format!("{SITE}, {VOLUME}, x-drain-timeout: 1h");
     shop.up(1, &keys);
     shop.serves(1);
@@ -241,7 +181,9 @@ fn endless_streams_end_cleanly(shop: &Shop) {
     assert!(events.stdout.ends_with("event\n\n"), "{events}");
 }
 
-fn an_upload_outlasts_an_update_or_is_reported(shop: &Shop) {
+#[test]
+fn an_upload_outlasts_an_update_or_is_reported() {
+    let Some(shop) = Shop::start() else { return };
     shop.up(1, SITE);
     shop.serves(1);
     let upload = shop.upload();
@@ -261,19 +203,17 @@ fn an_upload_outlasts_an_update_or_is_reported(shop: &Shop) {
     shop.loses_no_post(|| shop.up(4, &limited("1h")));
 }
 
-fn a_task_that_stops_first_serves_until_its_upload_has_ended(shop: &Shop) {
+#[test]
+fn a_task_that_stops_first_serves_until_its_upload_has_ended() {
+    let Some(shop) = Shop::start() else { return };
     let keys = format!("{SITE}, {VOLUME}");
     shop.up(1, &keys);
     shop.serves(1);
-    let other_way = match shop {
-        Shop::Project(_) => "minictl restart shop-web-1",
-        Shop::Stack(_) => "minictl service rollback shop_web",
-    };
 
     for (version, command) in [
         (1, None),
         (2, Some("minictl compose restart")),
-        (2, Some(other_way)),
+        (2, Some("minictl service rollback shop_web")),
     ] {
         let upload = shop.upload();
         // The upload has to count as a long one, and to outlast a drain.
@@ -290,7 +230,9 @@ fn a_task_that_stops_first_serves_until_its_upload_has_ended(shop: &Shop) {
     }
 }
 
-fn a_worker_finishes_its_job_or_is_reported(shop: &Shop) {
+#[test]
+fn a_worker_finishes_its_job_or_is_reported() {
+    let Some(shop) = Shop::start() else { return };
     let up = |version, keys: &str| {
         let worker =
             "command: /shop/worker.js, deploy: {update_config: {order: stop-first, monitor: 1s}}";
@@ -305,10 +247,8 @@ fn a_worker_finishes_its_job_or_is_reported(shop: &Shop) {
     assert!(shop.tasks().contains("finishing"));
 
     up(3, "stop_grace_period: 1h").refused(0, &["was killed 1 s", "`stop_grace_period`"]);
-    if let Shop::Stack(_) = shop {
-        assert!(shop.tasks().contains("stop_grace_period"));
-        shop.run("minictl why shop_web").has("`stop_grace_period`");
-    }
+    assert!(shop.tasks().contains("stop_grace_period"));
+    shop.run("minictl why shop_web").has("`stop_grace_period`");
     shop.runs(2);
     shop.run("touch done");
     shop.runs(1);
@@ -326,7 +266,9 @@ fn a_worker_finishes_its_job_or_is_reported(shop: &Shop) {
         .refused(0, &["was killed 1 s"]);
 }
 
-fn a_program_that_is_still_starting_gets_its_stop_signal(shop: &Shop) {
+#[test]
+fn a_program_that_is_still_starting_gets_its_stop_signal() {
+    let Some(shop) = Shop::start() else { return };
     // Without its signal, it would be killed after the grace period, or keep the volume for as long
     // as a job may take.
     let keys = format!(
@@ -346,7 +288,9 @@ fn a_program_that_is_still_starting_gets_its_stop_signal(shop: &Shop) {
     }
 }
 
-fn one_old_task_stays_in_reserve(shop: &Shop) {
+#[test]
+fn one_old_task_stays_in_reserve() {
+    let Some(shop) = Shop::start() else { return };
     let keep = |time| {
         format!(
             "{SITE}, deploy: {{replicas: 2, update_config: {{monitor: 1s}}, labels: {{mini.http.keep-old: {time}}}}}"
@@ -378,50 +322,4 @@ fn one_old_task_stays_in_reserve(shop: &Shop) {
     shop.up(6, &with_volume);
     shop.up(7, &with_volume).refused(0, &["`keep-old`"]);
     shop.runs(1);
-}
-
-#[test]
-fn a_reserve_ends_after_a_kill_and_after_a_reboot() {
-    let Some(shop) = Shop::project() else { return };
-    let keep = |time| {
-        format!("restart: always, x-https: {{host: shop.localhost, port: 8080, keep-old: {time}}}")
-    };
-    shop.up(1, &keep("1h"));
-    shop.up(2, &keep("10s"));
-    let pid = shop.run("pgrep -f 'internal [r]etire'").text();
-    shop.host().kill9(pid.parse().expect("one process"));
-    shop.runs(1);
-
-    shop.up(3, &keep("1h"));
-    shop.runs(2);
-    shop.host().reboot();
-    shop.run("minictl ps -a --format {{.Names}}")
-        .prints("shop-web-1");
-}
-
-#[testkit::settings(tier = ci, speed = fast)]
-#[test]
-fn replicas_that_share_a_published_port_are_drained() {
-    let Some(shop) = Shop::project() else { return };
-    let replicas = |count| format!("ports: ['3001:8080'], deploy: {{replicas: {count}}}");
-    shop.up(1, &replicas(2));
-    shop.until(&format!("for _ in $(seq 20); do curl -s {URL}; done"));
-    shop.loses_no_post(|| shop.up(1, &replicas(1)));
-}
-
-#[testkit::settings(tier = ci, speed = fast)]
-#[test]
-fn a_stop_that_is_interrupted_in_its_drain_leaves_the_site_serving() {
-    let Some(shop) = Shop::project() else { return };
-    shop.up(1, &format!("{SITE}, x-drain-timeout: 1h"));
-    shop.serves(1);
-    let upload = shop.upload();
-    let stop = shop.spawn("exec minictl compose stop 2>&1");
-    prints(&stop, "draining");
-    stop.kill9();
-    shop.serves(1);
-
-    let stop = shop.spawn("touch uploaded; minictl stop shop-web-1");
-    upload.wait().ok().has("version 1");
-    stop.wait().ok();
 }

@@ -3,17 +3,7 @@
 use tests::Output;
 use tests::databases::set_up;
 
-use super::{SITE, Shop, URL, VOLUME, in_both_modes};
-
-in_both_modes!(
-    a_bad_release_of_a_quiet_site_replaces_nothing,
-    a_bad_release_behind_a_pool_of_connections_replaces_nothing,
-    an_old_task_that_is_still_starting_excuses_nothing,
-    a_site_that_restarts_with_its_database_does_not_judge_it,
-    a_task_gets_connections_only_when_it_listens,
-    a_stranger_decides_nothing_but_the_only_visitor_does,
-    a_scheduler_runs_once_and_returns_after_a_bad_release
-);
+use super::{SITE, Shop, URL, VOLUME};
 
 /// Deploys a version with one of the faults of `release.js`.
 fn release(shop: &Shop, version: u32, fault: &str, keys: &str) -> Output {
@@ -36,9 +26,11 @@ fn has_failed(output: &Output, reason: &str) {
     );
 }
 
-fn a_bad_release_of_a_quiet_site_replaces_nothing(shop: &Shop) {
+#[test]
+fn a_bad_release_of_a_quiet_site_replaces_nothing() {
+    let Some(shop) = Shop::start() else { return };
     for keys in [SITE.to_owned(), format!("{SITE}, {VOLUME}")] {
-        release(shop, 1, "none", &keys).ok();
+        release(&shop, 1, "none", &keys).ok();
         shop.serves(1);
 
         for (fault, limit, reason) in [
@@ -48,7 +40,7 @@ fn a_bad_release_of_a_quiet_site_replaces_nothing(shop: &Shop) {
             ("crashes", "deploy: {update_config: {monitor: 1h}}", "exit"),
         ] {
             has_failed(
-                &release(shop, 2, fault, &format!("{keys}, {limit}")),
+                &release(&shop, 2, fault, &format!("{keys}, {limit}")),
                 reason,
             );
             shop.serves(1);
@@ -57,11 +49,13 @@ fn a_bad_release_of_a_quiet_site_replaces_nothing(shop: &Shop) {
     }
 
     let forced = format!("{SITE}, deploy: {{update_config: {{failure_action: continue}}}}");
-    release(shop, 3, "errors", &forced).ok();
+    release(&shop, 3, "errors", &forced).ok();
     shop.serves(3);
 }
 
-fn a_bad_release_behind_a_pool_of_connections_replaces_nothing(shop: &Shop) {
+#[test]
+fn a_bad_release_behind_a_pool_of_connections_replaces_nothing() {
+    let Some(shop) = Shop::start() else { return };
     // Caddy keeps using its connections to the old tasks for as long as they last.
     let caddy = format!(
         "front: {{<<: *base, {SITE}, volumes: ['{}:/caddy:ro'], environment: [], entrypoint: /caddy, \
@@ -91,7 +85,7 @@ fn a_bad_release_behind_a_pool_of_connections_replaces_nothing(shop: &Shop) {
 
 #[test]
 fn an_update_counts_the_files_that_it_has_taken_away() {
-    let Some(shop) = Shop::project() else { return };
+    let Some(shop) = Shop::start() else { return };
     let keys = format!("{SITE}, {VOLUME}");
     release(&shop, 1, "none", &keys).ok();
     shop.until(&format!("curl -sf {URL}/1.js"));
@@ -99,13 +93,14 @@ fn an_update_counts_the_files_that_it_has_taken_away() {
     let _open_tab = shop.spawn(&format!(
         "exec curl -s --rate 5/s '{URL}/1.js?[1-100000]' >/dev/null"
     ));
-    release(&shop, 2, "none", &keys).refused(0, &["warning: ", "requests failed"]);
+    let update = release(&shop, 2, "none", &keys).ok().has("requests failed");
+    assert!(!update.stdout.contains("\n0 of "), "{update}");
     shop.serves(2);
 }
 
 #[test]
 fn both_versions_behind_a_proxy_get_their_files_during_a_canary() {
-    let Some(shop) = Shop::stack() else { return };
+    let Some(shop) = Shop::start() else { return };
     let without_pool = ":8080\nreverse_proxy web:8080 {\ntransport http {\nkeepalive off\n}\n}\n";
     shop.host().write_file("shop/Caddyfile", without_pool);
     let caddy = format!(
@@ -123,20 +118,21 @@ fn both_versions_behind_a_proxy_get_their_files_during_a_canary() {
     shop.run(&format!("curl -sI -X GET {URL}/3.js")).has("404");
 }
 
-fn an_old_task_that_is_still_starting_excuses_nothing(shop: &Shop) {
+#[test]
+fn an_old_task_that_is_still_starting_excuses_nothing() {
+    let Some(shop) = Shop::start() else { return };
     let impatient = format!("{SITE}, x-gate-timeout: 3s");
-    match shop {
-        Shop::Project(_) => drop(release(shop, 1, "deaf", SITE).ok()),
-        // A stack asks its site even after the first deployment, which it keeps.
-        Shop::Stack(_) => has_failed(&release(shop, 1, "deaf", &impatient), "does not answer"),
-    }
-    has_failed(&release(shop, 2, "deaf", &impatient), "does not answer");
+    // A stack asks its site even after the first deployment, which it keeps.
+    has_failed(&release(&shop, 1, "deaf", &impatient), "does not answer");
+    has_failed(&release(&shop, 2, "deaf", &impatient), "does not answer");
 
-    release(shop, 3, "none", SITE).ok();
+    release(&shop, 3, "none", SITE).ok();
     shop.serves(3);
 }
 
-fn a_site_that_restarts_with_its_database_does_not_judge_it(shop: &Shop) {
+#[test]
+fn a_site_that_restarts_with_its_database_does_not_judge_it() {
+    let Some(shop) = Shop::start() else { return };
     let keys = format!(
         "{SITE}, command: [/shop/release.js, connects-once], restart: always, \
          depends_on: {{db: {{condition: service_started, restart: true}}}}"
@@ -150,21 +146,25 @@ fn a_site_that_restarts_with_its_database_does_not_judge_it(shop: &Shop) {
     }
 }
 
-fn a_task_gets_connections_only_when_it_listens(shop: &Shop) {
+#[test]
+fn a_task_gets_connections_only_when_it_listens() {
+    let Some(shop) = Shop::start() else { return };
     // Nothing repeats a connection to a plain port.
     let keys = "ports: ['3001:8080'], healthcheck: {test: 'true', interval: 200ms}";
-    release(shop, 1, "none", keys).ok();
+    release(&shop, 1, "none", keys).ok();
     shop.serves(1);
-    shop.loses_no_post(|| release(shop, 2, "late", keys).ok());
+    shop.loses_no_post(|| release(&shop, 2, "late", keys).ok());
     shop.serves(2);
 
     // The second replica needs seconds to listen.
-    release(shop, 2, "late", &format!("{keys}, scale: 2")).ok();
+    release(&shop, 2, "late", &format!("{keys}, scale: 2")).ok();
     shop.run(&format!("for _ in $(seq 20); do curl -sS {URL}; done"));
 }
 
-fn a_stranger_decides_nothing_but_the_only_visitor_does(shop: &Shop) {
-    release(shop, 1, "none", SITE).ok();
+#[test]
+fn a_stranger_decides_nothing_but_the_only_visitor_does() {
+    let Some(shop) = Shop::start() else { return };
+    release(&shop, 1, "none", SITE).ok();
     shop.serves(1);
 
     // The stranger aims at the new version.
@@ -173,7 +173,7 @@ fn a_stranger_decides_nothing_but_the_only_visitor_does(shop: &Shop) {
          exec curl -s --rate 20/s -X PUT '{URL}/?[1-100000]' >/dev/null"
     ));
     let stops_first = format!("{SITE}, {VOLUME}");
-    release(shop, 2, "none", &stops_first).ok();
+    release(&shop, 2, "none", &stops_first).ok();
     shop.run("minictl why shop");
     drop(stranger);
 
@@ -181,7 +181,7 @@ fn a_stranger_decides_nothing_but_the_only_visitor_does(shop: &Shop) {
     let visitor = shop.spawn(&reload_an_order());
     let watched = format!("{stops_first}, deploy: {{update_config: {{monitor: 1h}}}}");
     has_failed(
-        &release(shop, 3, "orders", &watched),
+        &release(&shop, 3, "orders", &watched),
         "the new tasks failed",
     );
     drop(visitor);
@@ -196,7 +196,9 @@ fn a_stranger_decides_nothing_but_the_only_visitor_does(shop: &Shop) {
     shop.until(&format!("curl -s '{URL}/orders/[1-30]'; minictl why shop"));
 }
 
-fn a_scheduler_runs_once_and_returns_after_a_bad_release(shop: &Shop) {
+#[test]
+fn a_scheduler_runs_once_and_returns_after_a_bad_release() {
+    let Some(shop) = Shop::start() else { return };
     // The lock is on a file that both versions only read, so that no volume decides the order.
     let scheduler = |version, script: &str| {
         let locked = "entrypoint: [flock, --nonblock, /shop/release.js, sh, -c]";

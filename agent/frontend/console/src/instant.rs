@@ -2,7 +2,6 @@
 
 use std::time::SystemTime;
 
-use safeguards::backup::{History, Verification};
 use spec::Timestamp;
 
 /// Formats an instant, such as `2026-01-02T03:04:05Z`.
@@ -27,10 +26,4 @@ pub fn last_verified(
         .filter_map(|(how, at)| Some(format!("{how} {} ago", age(at?))))
         .collect();
     (!parts.is_empty()).then(|| parts.join(", "))
-}
-
-/// Returns [`last_verified`] for the history of some backups.
-pub fn last_verified_in(history: &History) -> Option<String> {
-    let at = |proof: &Option<Verification>| proof.as_ref().map(|proof| proof.at);
-    last_verified(at(&history.verified), at(&history.drilled))
 }

@@ -22,7 +22,7 @@ function load(details) {
 }
 
 function showAvailable() {
-  for (const details of document.querySelectorAll("[data-only]")) details.hidden = (details.dataset.only === "host") !== isHost;
+  $("[data-of=secrets]").hidden = isHost;
   // A project has the settings in its containers, whose IDs are longer than those of tasks.
   const isContainer = subject?.task?.length === 64;
   const isOfCluster = subject?.service && !subject.service.includes("/");
@@ -38,7 +38,7 @@ export function offerConfiguration(next) {
   showAvailable();
 }
 
-/** Shows the deployments of another project or stack, or of none. */
+/** Shows the deployments of another stack, or of none. */
 export function showDeployments(next) {
   if (next === application) return;
   application = next;

@@ -68,7 +68,7 @@ on("no_panel", (reply) => {
 
 function draw(panel) {
   setText($("#panel-title"), panel.title);
-  showDeployments(panel.target?.stack);
+  showDeployments(panel.stack);
   redraw($("#offers"), [panel.target, panel.offers, panel.shell], () => [
     ...panel.offers.map(({ label, action }) => el("button", { onclick: () => ask(panel.target, action) }, label)),
     panel.shell && el("button", { onclick: () => openShell(panel) }, "Shell"),

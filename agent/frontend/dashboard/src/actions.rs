@@ -141,7 +141,6 @@ pub(crate) fn plan(objects: &Objects, subject: &Subject, action: Action) -> Opti
             .get(id)
             .map(|node| (&node.name, of_node(objects, node, action)))?,
         (Subject::Stack(name), false) => (name, of_stack(objects, name, action)),
-        (Subject::Stack(name), true) => (name, of_project(objects, name, action)),
         (Subject::Volume(id), _) => objects
             .volumes
             .get(id)
@@ -268,18 +267,6 @@ fn of_stack(objects: &Objects, name: &str, action: Action) -> Option<Step> {
         ROLLBACK_WARNING,
         Some(Action::RollBackTo(service.deployment)),
     )
-}
-
-fn of_project(objects: &Objects, name: &str, action: Action) -> Option<Step> {
-    let mut services = objects.services.values();
-    let has_history = services.any(|service| service.stack == name && service.can_roll_back);
-    step(
-        &format!("compose -p {name}"),
-        "rollback",
-        ROLLBACK_WARNING,
-        None,
-    )
-    .filter(|_| has_history && action == Action::RollBack)
 }
 
 fn of_volume(objects: &Objects, volume: &VolumeSummary, action: Action) -> Option<Step> {

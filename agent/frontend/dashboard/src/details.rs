@@ -6,7 +6,7 @@ use console::instant::{age, last_verified};
 use spec::Timestamp;
 use telemetry::SiteInfo;
 
-/// Describes a site. Its `service` is missing if it belongs to a project on a node of a cluster.
+/// Describes a site. Its `service` is missing if the overview doesn't have that yet.
 pub(crate) fn of_site(site: &SiteInfo, service: Option<&ServiceSummary>) -> Details {
     let name = &site.key.service;
     let mut details = Details {

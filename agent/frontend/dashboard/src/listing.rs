@@ -27,11 +27,9 @@ pub enum Listing {
     Networks,
     /// The names of a cluster's secrets.
     Secrets,
-    /// The certificates of a host. Those of a cluster are on the board.
-    Certificates,
-    /// The deployments of an application, the newest first.
+    /// The deployments of a stack, the newest first.
     Deployments {
-        /// The name of the project or the stack.
+        /// The name of the stack.
         application: String,
     },
     /// All settings of a service or a container.
@@ -63,7 +61,6 @@ impl Listing {
             }
             Listing::Networks => "network ls",
             Listing::Secrets => "secret ls",
-            Listing::Certificates => "certificate ls",
             Listing::Deployments { application } => {
                 let mut services = objects.services.values();
                 let is_known = services.any(|service| service.stack == *application);
@@ -98,7 +95,6 @@ impl Listing {
             Listing::Events { .. } => vec!["Time", "Type", "Action", "Name", "Detail", "By"],
             Listing::Networks => vec!["Name", "Driver", "Scope", "Subnet", "Internal"],
             Listing::Secrets => vec!["Name", "Created", "Updated"],
-            Listing::Certificates => vec!["Names", "Services", "Issuer", "Expires", "Status"],
             Listing::Deployments { .. } => {
                 vec!["Deployment", "Created", "Commit", "Changes", "Status"]
             }

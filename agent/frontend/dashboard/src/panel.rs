@@ -26,6 +26,8 @@ pub struct Panel {
     pub deployments: Vec<DeploymentDiff>,
     /// The subject of the actions. For a site, that is its stack or its service.
     pub target: Subject,
+    /// The target, if it is a stack and so has a list of deployments. A project has none.
+    pub stack: Option<String>,
     /// The actions that the viewer can run.
     pub offers: Vec<AvailableAction>,
     /// The arguments of `minictl` for a shell, if the viewer can open one.
@@ -75,7 +77,13 @@ impl Panel {
             deployment.changes.iter_mut().for_each(shorten_digests);
             make_printable(deployment.changes.iter_mut().chain([&mut deployment.title]));
         }
+        let stack = match &target {
+            Subject::Stack(name) if !objects.is_local(&target) => Some(name.clone()),
+            _ => None,
+        };
+
         Panel {
+            stack,
             subject: subject.clone(),
             title: format!("{noun} {}", details.title),
             facts: details.facts,

@@ -69,12 +69,6 @@ async fn events(call: Call) -> Result<Response> {
 
 impl Selection {
     async fn send(&self, event: &Event, body: &Sender) -> Result<()> {
-        // Proxies read the list of containers again after `start`.
-        let as_start = (event.action == Event::TAKE_OVER).then(|| Event {
-            action: "start".to_owned(),
-            ..event.clone()
-        });
-        let event = as_start.as_ref().unwrap_or(event);
         if self.since.is_none_or(|since| since <= event.time)
             && self.until.is_none_or(|until| event.time <= until)
             && event::matches(&self.filters, &event::fields(event))

@@ -6,7 +6,6 @@ use jiff::Timestamp;
 use spec::restart::RestartPolicy;
 
 use crate::container::{entry, exit_reason, health, last_health_check, published_ports};
-use crate::following::is_followed;
 
 /// Returns notices of the kind [`Kind::Detail`] about a container, which may be that of a task.
 /// They are not in the list of the host, because they take time and may quote its commands.
@@ -18,8 +17,7 @@ pub fn details(engine: &Engine, container: &Container) -> Vec<Problem> {
         facts.extend(reach(container));
         let image = engine.images().get(&record.image);
         let has_changed = image.is_ok_and(|image| image.id.to_string() != record.image_id);
-        // The newer image of a followed project is that of a commit that failed or was rolled back.
-        if has_changed && !is_followed(engine.config(), container) {
+        if has_changed {
             facts.push(format!(
                 "its image {} has changed since it was created; to use the new one, create it again (with a compose file: `minictl up`)",
                 record.image

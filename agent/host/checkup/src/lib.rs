@@ -9,12 +9,10 @@ mod container;
 mod daemon;
 mod details;
 mod findings;
-mod following;
 #[cfg(test)]
 mod sample;
 mod setup;
 mod system;
-mod webhook;
 
 use diagnosis::{Kind, Problem, Subject};
 use engine::Engine;
@@ -22,9 +20,7 @@ use engine::Engine;
 pub use container::of_containers;
 pub use daemon::{Daemon, is_node};
 pub use details::details;
-pub use following::{branch_check_file, following_file, read_following};
 pub use system::of_system;
-pub use webhook::alert_files;
 
 /// Returns everything that is wrong with a host, its containers and its daemon. It blocks, and
 /// cleans up after killed commands as every command does.

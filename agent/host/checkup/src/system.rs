@@ -1,13 +1,12 @@
 //! The checks of everything but single containers and the daemon.
 
 use diagnosis::{Advice, Kind, Problem, Subject};
-use engine::{Container, Disk, Engine, Error, MountKind};
+use engine::{Container, Disk, Engine, Error};
 use sys::error::chain;
 
-use crate::{findings, following, setup, unchecked, webhook};
+use crate::{findings, setup, unchecked};
 
-/// Checks the host's disk, memory, networks, backups, logs, sites, records, history, setup,
-/// followed branches and alerts.
+/// Checks the host's disk, memory, networks, snapshots, logs, records, history and setup.
 pub fn of_system(engine: &Engine) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut add = |found: engine::Result<Vec<Problem>>| match found {
@@ -23,14 +22,11 @@ pub fn of_system(engine: &Engine) -> Vec<Problem> {
     add(memory(engine, &containers));
     add(Ok(disk(engine, &containers).into_iter().collect()));
     add(Ok(networks(engine, &containers)));
-    add(backups(engine, &containers));
+    add(engine.copies().problems());
     add(engine.logs().problems());
-    add(Ok(sites(engine, &containers)));
     add(records(engine));
     problems.extend(findings::check(engine, &containers));
     problems.extend(setup::check(engine.config(), &containers));
-    problems.extend(following::check(engine.config(), &containers));
-    problems.extend(webhook::check(engine.config()));
     problems
 }
 
@@ -69,42 +65,6 @@ fn networks(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
         Problem::new(Subject::Host, Kind::Detail, cause)
     });
     problems.chain(notices).collect()
-}
-
-fn backups(engine: &Engine, containers: &[Container]) -> engine::Result<Vec<Problem>> {
-    let mut problems = engine.copies().problems(containers)?;
-    for volume in engine.volumes().list()? {
-        let mounts_it = |container: &Container| {
-            container.record.mounts.iter().any(
-                |mount| matches!(&mount.kind, MountKind::Volume { name, .. } if *name == volume.name),
-            )
-        };
-        for problem in engine.backups().problems(&volume) {
-            problems.push(problem.affecting(ids(containers, mounts_it)));
-        }
-    }
-    Ok(problems)
-}
-
-fn sites(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
-    let has_site = |container: &Container| container.record.spec.http.is_some();
-    let found = if containers.iter().any(|one| has_site(one) && one.is_alive()) {
-        engine.sites().sync()
-    } else {
-        engine.sites().problems()
-    };
-    let problems = match found {
-        Ok(problems) => problems,
-        Err(error) => return vec![unchecked(&error).affecting(ids(containers, has_site))],
-    };
-    let with_containers = |problem: Problem| {
-        let affected = ids(containers, |container| {
-            let site = container.record.spec.http.as_ref();
-            site.is_some_and(|site| problem.concerns(&site.service))
-        });
-        problem.affecting(affected)
-    };
-    problems.into_iter().map(with_containers).collect()
 }
 
 fn records(engine: &Engine) -> engine::Result<Vec<Problem>> {

@@ -36,16 +36,6 @@ struct Registries {
 }
 
 impl Config {
-    /// Returns the file with the certificates of this host's sites, and their authorities.
-    pub fn certificates_file(&self) -> PathBuf {
-        self.data_root.join("sites/certificates")
-    }
-
-    /// Returns the directory with the records of the last deployments of each project.
-    pub fn deployments(&self) -> PathBuf {
-        self.data_root.join("deployments")
-    }
-
     /// Returns the control socket of the host's ingress. The access log is beside it.
     pub fn ingress_socket(&self) -> PathBuf {
         self.run_root.join("ingress/ingress.sock")

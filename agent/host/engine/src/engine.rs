@@ -15,7 +15,6 @@ use crate::heal::{self, HealReport};
 use crate::image::Images;
 use crate::networking::Networks;
 use crate::prune::{self, PruneReport, PruneSpec};
-use crate::sites::Sites;
 use crate::volume::Volumes;
 use crate::workspace::BuildWorkspace;
 
@@ -76,11 +75,6 @@ impl Engine {
     /// Returns the networks of this host.
     pub fn networks(&self) -> Networks<'_> {
         Networks::new(&self.base)
-    }
-
-    /// Returns the sites of this host's own ingress.
-    pub fn sites(&self) -> Sites<'_> {
-        Sites::new(&self.base)
     }
 
     /// Returns the configuration that the engine was opened with.

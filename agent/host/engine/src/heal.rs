@@ -8,12 +8,11 @@ use sys::files::Durable;
 
 use crate::base::Base;
 use crate::container::lifecycle::{change, operation, remove};
-use crate::container::{Containers, Logs, commit};
+use crate::container::{Logs, commit};
 use crate::error::{Error, Result};
 use crate::host;
 use crate::record::lifecycle::{Phase, stored};
 use crate::record::{id, orphan, records, restart};
-use crate::sites::Sites;
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume;
@@ -63,9 +62,6 @@ pub(crate) fn heal(base: &Base) -> Result<HealReport> {
             .err()
             .map(|error| chain(&error)),
     );
-    report
-        .problems
-        .extend(Sites::new(base).revive().err().map(|error| chain(&error)));
     Ok(report)
 }
 
@@ -142,8 +138,6 @@ fn dead(base: &Base, report: &mut HealReport) -> Result<()> {
                 } else if layout.pause_mark(&id).exists() {
                     let result = commit::resume(base, &id);
                     note(report, id, result);
-                } else if let Err(error) = Containers::new(base).heal_stop(&id) {
-                    note(report, id, Err(error));
                 }
             }
             Some(_) => {}

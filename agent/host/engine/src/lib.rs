@@ -37,7 +37,7 @@
 //! Copies, Backups                     snapshots, replicas and backups; they pause containers
 //! Containers, Logs                    create, start, stop, exec, files, logs
 //! isolation, oci                      namespaces, devices, and the OCI configuration
-//! Images, Volumes, Networks, Sites    they read the records, and don't know each other
+//! Images, Volumes, Networks           they read the records, and don't know each other
 //! record, events                      what a container is, its state, and the journal
 //! Base                                configuration, directories, the two stores and the runtime
 //! ```
@@ -91,9 +91,7 @@
 //!   volumes/<name>/_data              empty for a volume with options: it is mounted in containers only
 //!   volumes/_*                        snapshots and replicas: see `copies`
 //!   projects/<name>/                  secrets and configs of `minictl up`
-//!   deployments/<name>/               the last deployments of `minictl up`, for a rollback
 //!   adopt/                            the journals of moves from Docker, and of projects that become stacks
-//!   sites/certificates                the ACME account, and the certificates of this host's sites
 //!   ui-token-key                      signs the tokens of `minid --ui`
 //!   cluster/                          what `minid` keeps of its cluster: see docs/operations/cluster.md
 //! /run/mini/                          until the next boot  (--run-root, MINI_RUN_ROOT)
@@ -104,10 +102,9 @@
 //!   shutting-down                     exists from `system stop-containers` on
 //!   runtime/<id>/                     the runtime's state
 //!   apparmor-profile                  the AppArmor profile of containers, as it was loaded last
-//!   network/                          endpoints, leases, the addresses of services; lingering: endpoints of ended containers whose connections still deliver data
+//!   network/                          endpoints, leases; lingering: endpoints of ended containers whose connections still deliver data
 //!   projects/<name>.lock              held by the command that changes a project
 //!   secrets/<task>/                   secrets and configs of the node's tasks, in a tmpfs that exists while one needs it
-//!   sites/                            the socket of the controller of this host's sites
 //!   ingress/                          the socket and the access log of the ingress
 //!   volume-leases/<id>                until when containers may write to a volume that fails over
 //!   minid.sock                        where `minid` answers `minictl`
@@ -131,7 +128,6 @@
 //! |---|---|
 //! | Which IDs does `--userns auto` give, and who maps the files? | `isolation/userns.rs`, `runtime/src/mounts/idmap.rs` |
 //! | Which devices does `--gpus` give? | `spec/src/device.rs`, `isolation/cdi/mod.rs` |
-//! | How does a published port move to a new container? | `container/lifecycle/handover.rs`, `agent/host/network/src/handover.rs` |
 //! | What if the image has a link or a file where something is mounted? | `rootfs/mount_points.rs`, `runtime/src/safefs.rs` |
 //! | Who completes a change of a running container whose command was killed? | `container/lifecycle/change.rs` |
 //! | What is the state of a container, and who finishes a stop whose command was killed? | `record/lifecycle/`, `container/lifecycle/operation.rs` |
@@ -165,9 +161,7 @@ mod rootfs;
 pub mod rootless;
 mod run;
 mod session;
-mod sites;
 mod state;
-pub mod uploads;
 mod volume;
 mod workspace;
 
@@ -180,10 +174,7 @@ pub use container::files::writable_layer::ContainerSize;
 pub use container::files::{
     ContainerFiles, CopyOptions, FileInfo, archive_directory, extract_directory,
 };
-pub use container::lifecycle::drain::Withdrawal;
-pub use container::lifecycle::operation::{Downtime, Operation};
 pub use container::lifecycle::start::Started;
-pub use container::lifecycle::stop::Stopped;
 pub use container::logs::{LogCursor, LogEntry, LogProgress, LogStream};
 pub use container::stats::{
     InterfaceStats, Meter, ProcessTable, Reading, Stats, interfaces as parse_interfaces,
@@ -219,16 +210,13 @@ pub use images::{
 pub use isolation::apparmor::apparmor_problem;
 pub use network::resolver::TTL as NAME_TTL_SECONDS;
 pub use network::{Driver, Endpoint, Network, NetworkSpec, OverlaySpec, PortMapping, Protocol};
-pub use networking::services::DNSRR_LABEL;
 pub use networking::{Networks, answer_names, predefined};
 pub use prune::{PruneReport, PruneSpec};
 pub use prune_condition::PruneCondition;
 pub use record::health::{Health, HealthLog, HealthStatus};
 pub use record::id::random_id;
 pub use record::lifecycle::UNKNOWN_EXIT_CODE;
-pub use record::request::{
-    DockerOptions, ExecSpec, HttpSite, LogOptions, Release, Retirement, RunSpec, Stdio,
-};
+pub use record::request::{DockerOptions, ExecSpec, LogOptions, Release, RunSpec, Stdio};
 pub use record::sockets::{OpenPorts, SocketReader};
 pub use record::{
     Backoff, Container, ExitStatus, IdRange, Mount, MountKind, ProcessConfig, Record, State, Status,
@@ -236,7 +224,6 @@ pub use record::{
 pub use rootfs::in_root::resolve as resolve_in_root;
 pub use runtime::detach::{reset_inherited, reset_oom_score};
 pub use runtime::monitor::attach as attach_packet;
-pub use sites::{Sites, site_subject};
 pub use state::private::private_directory;
 pub use volume::changes::{TreeChanges, changed_since};
 pub use volume::draft::VolumeDraft;

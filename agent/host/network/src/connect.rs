@@ -316,8 +316,7 @@ impl Networks {
         }
         let elements = Ruleset::ports_of(endpoint);
         match self.nft(|nft| nft.add(&elements.by_map())) {
-            // Another endpoint of its group has the port, or its last owner has not taken its
-            // elements back yet.
+            // The last owner of the port has not taken its elements back yet.
             Err(Error::System { source, .. }) if is_conflict(&source) => {
                 let _lock = self.state.lock()?;
                 self.rewrite()?;
@@ -498,8 +497,6 @@ fn describe(
         },
         mtu: network.settings.mtu.unwrap_or(bridge.mtu),
         ports,
-        port_group: spec.port_group.clone(),
-        is_withdrawn: false,
         cloud_metadata: false,
         connected: jiff::Timestamp::now(),
         links: spec.links.to_vec(),
@@ -510,7 +507,7 @@ fn describe(
 
 /// Deletes flows to published UDP ports that lead to the wrong target. They would last as long as
 /// their client keeps sending.
-pub(crate) fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
+fn forget_misdirected(endpoints: &[Endpoint]) -> Result<()> {
     let published = endpoints.iter().flat_map(|endpoint| {
         let udp = |port: &&PortMapping| port.protocol == Protocol::Udp;
         let ports = endpoint.ports.iter().filter(udp);

@@ -52,7 +52,7 @@ impl Forwarder {
     pub fn add(&self, socket: OwnedFd) -> io::Result<ForwardedPort> {
         let target = forward_target(&socket).ok_or(io::ErrorKind::InvalidInput)?;
         Ok(ForwardedPort {
-            id: lock(&self.proxy).add(socket, vec![target])?,
+            id: lock(&self.proxy).add(socket, target)?,
             proxy: Arc::clone(&self.proxy),
         })
     }

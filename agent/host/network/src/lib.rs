@@ -17,7 +17,7 @@
 //! - The crate owns the tables `mini` and `mini-limits` of `ip` and `ip6` (a [`Switch`] has
 //!   `bridge mini` in its own namespace). Other programs' chains that would drop our packets get
 //!   rules with a comment that marks them as ours; nothing else in their tables is changed.
-//! - In the namespace of an endpoint, it owns the tables `mini` (DNS) and `mini-services`.
+//! - In the namespace of an endpoint, it owns the table `mini`, for DNS.
 //! - Everything is a netlink message. No program is started except the resolver's commands, which
 //!   the caller gives, and `iptables-legacy` and `firewall-cmd` on hosts that have tables of them.
 //!   An ordinary user's networks also need an uplink ([`Networks::rootless`]).
@@ -33,7 +33,6 @@ mod direct;
 mod error;
 mod firewall;
 mod forwarder;
-mod handover;
 mod heal;
 mod ipam;
 mod isolation;
@@ -54,7 +53,6 @@ mod repair;
 pub mod resolver;
 mod reuse;
 mod rootless;
-mod services;
 mod sock_diag;
 mod sockets;
 mod state;
@@ -69,22 +67,20 @@ mod lab;
 pub use error::{Error, ErrorKind, Holder, Result};
 pub use firewall::FirewallProblems;
 pub use forwarder::{ForwardedPort, Forwarder};
-pub use handover::Handover;
 pub use heal::HealReport;
 pub use ipnet::Ipv4Net;
 pub use model::{
-    Attachment, Driver, Endpoint, EndpointSpec, FORWARDING_TARGETS, Ingress, LOCAL_NAME_SERVER,
-    Network, NetworkSpec, OverlaySpec, PortMapping, Problem, embed_ipv4,
+    Attachment, Driver, Endpoint, EndpointSpec, FORWARDING_TARGETS, LOCAL_NAME_SERVER, Network,
+    NetworkSpec, OverlaySpec, PortMapping, Problem, embed_ipv4,
 };
 pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
 pub use nft::strangers::{STRANGER_IPV6, translate_proxied};
 pub use overlay::find_overlap;
-pub use ports::{allow_sharing, check_ephemeral_ports, forward_target};
+pub use ports::{check_ephemeral_ports, forward_target};
 pub use protocol::{ParsePortError, Protocol};
 pub use rootless::uplink_problem;
-pub use services::{Replica, Role, ServiceUpdate};
 pub use sock_diag::accepted_connections;
 pub use sockets::{
     count_connections, has_connection, has_ever_connected, listeners, listening_ports,

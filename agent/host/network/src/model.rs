@@ -346,8 +346,6 @@ pub struct EndpointSpec<'a> {
     /// Ports to publish, with every host port chosen (see
     /// [`Networks::reserve_ports`](crate::Networks::reserve_ports)).
     pub ports: Vec<PortMapping>,
-    /// Endpoints of one group may publish the same ports, and share their clients.
-    pub port_group: Option<String>,
     /// Whether the cluster has asked for it: it may join networks of the cluster that are not
     /// attachable.
     pub of_cluster: bool,
@@ -364,15 +362,6 @@ pub struct Attachment {
     pub network: Network,
     /// Warnings for the user, one sentence each.
     pub warnings: Vec<String>,
-}
-
-/// A process that serves published ports itself.
-#[derive(Debug, Clone, Copy)]
-pub enum Ingress {
-    /// The ingress of a node, for services.
-    Cluster,
-    /// The ingress of this host, for its own containers.
-    Host,
 }
 
 /// A connected endpoint, as recorded until it is disconnected.
@@ -419,12 +408,6 @@ pub struct Endpoint {
     /// The ports that the endpoint publishes.
     #[serde(default)]
     pub ports: Vec<PortMapping>,
-    /// The group whose endpoints share the clients of ports that several of them publish.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub port_group: Option<String>,
-    /// Whether it leaves the clients of those ports to the rest of its group, if there is any.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_withdrawn: bool,
     /// Whether it may reach the metadata service of a cloud.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cloud_metadata: bool,

@@ -26,16 +26,6 @@ impl Networks {
     /// (close-on-exec) as long as the endpoint, and forward the clients of those that have a
     /// [`forward_target`].
     pub fn reserve_ports(&self, ports: &[PortMapping]) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
-        self.reserve_ports_beside(ports, &[])
-    }
-
-    /// Reserves ports like [`reserve_ports`](Self::reserve_ports), but shares the `held` ports with
-    /// their holders, which have [allowed](allow_sharing) that.
-    pub fn reserve_ports_beside(
-        &self,
-        ports: &[PortMapping],
-        held: &[PortMapping],
-    ) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
         let mut sockets = Vec::with_capacity(ports.len());
         let mut chosen = Vec::with_capacity(ports.len());
         for mapping in ports {
@@ -55,13 +45,7 @@ impl Networks {
                 Some(_) => Ipv6Clients::Refused,
                 None => Ipv6Clients::Forwarded,
             };
-            let is_held = |other| conflict::collide(other, mapping);
-            let reuse = if held.iter().any(is_held) {
-                Reuse::Shared
-            } else {
-                Reuse::No
-            };
-            let (reserved, mapping) = self.reserve(mapping, reuse, clients)?;
+            let (reserved, mapping) = self.reserve(mapping, clients)?;
             sockets.extend(match self.rootless {
                 Some(_) => rootless::share_with_uplink(reserved, mapping.protocol)?,
                 None => reserved,
@@ -87,7 +71,7 @@ impl Networks {
                 container_port: port,
                 protocol,
             };
-            Ok(self.reserve(&mapping, Reuse::No, Ipv6Clients::Forwarded)?.0)
+            Ok(self.reserve(&mapping, Ipv6Clients::Forwarded)?.0)
         };
 
         let mut sockets: Vec<OwnedFd> = reserve_on(Ipv4Addr::UNSPECIFIED.into())?;
@@ -107,7 +91,6 @@ impl Networks {
     fn reserve(
         &self,
         mapping: &PortMapping,
-        reuse: Reuse,
         clients: Ipv6Clients,
     ) -> Result<(Vec<OwnedFd>, PortMapping)> {
         let address = mapping.host_address().ip();
@@ -124,7 +107,7 @@ impl Networks {
             });
         }
 
-        let errno = match bound(mapping, reuse, clients) {
+        let errno = match bound(mapping, Reuse::No, clients) {
             Ok(reserved) => return Ok(reserved),
             Err(errno) => errno,
         };
@@ -193,17 +176,6 @@ pub fn check_ephemeral_ports(ports: &[PortMapping]) -> Result<()> {
     Ok(())
 }
 
-/// Lets others reserve the same ports as these sockets: see [`Networks::reserve_ports_beside`].
-pub fn allow_sharing(reservations: &[OwnedFd]) -> Result<()> {
-    for socket in reservations {
-        // The kernel looks at this option when the next socket is bound, so it can be set after
-        // this one was.
-        setsockopt(socket, sockopt::ReusePort, &true)
-            .map_err(Error::system("share", "a reserved port"))?;
-    }
-    Ok(())
-}
-
 /// How often to choose another port if one is free for IPv4 but not for IPv6.
 const CHOICES: usize = 100;
 /// The port of a service that never answers.
@@ -238,8 +210,6 @@ enum Reuse {
     No,
     /// Connections that are closed already.
     PastClosed,
-    /// The reservation of a predecessor, or of another member of its group.
-    Shared,
 }
 
 /// Bound sockets, and the mapping as they have it.
@@ -330,7 +300,6 @@ fn unbound(family: AddressFamily, protocol: Protocol, reuse: Reuse) -> Result<Ow
     match reuse {
         Reuse::No => {}
         Reuse::PastClosed => setsockopt(&socket, sockopt::ReuseAddr, &true)?,
-        Reuse::Shared => setsockopt(&socket, sockopt::ReusePort, &true)?,
     }
     Ok(socket)
 }

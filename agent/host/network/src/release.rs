@@ -64,19 +64,7 @@ impl Networks {
         {
             // Under the lock, else a rewrite of the table could bring back what is deleted here.
             let _lock = self.state.lock()?;
-            let is_same = |recorded: Endpoint| {
-                let is_withdrawn = endpoint.is_withdrawn;
-                Endpoint {
-                    is_withdrawn,
-                    ..recorded
-                } == *endpoint
-            };
-            if !self
-                .state
-                .endpoints_of(&endpoint.id)?
-                .into_iter()
-                .any(is_same)
-            {
+            if !self.state.endpoints_of(&endpoint.id)?.contains(endpoint) {
                 // Another process has released it already; a record with that name belongs to a new
                 // endpoint.
                 return Ok(());

@@ -14,14 +14,10 @@ use sys::lock::{self, Lock};
 
 use crate::error::{Error, Result};
 use crate::ipam;
-use crate::model::Ingress;
 use crate::model::{Driver, Endpoint, Network};
 use crate::resolver::SharedNames;
 use crate::reuse;
-use crate::services::service::{Service, Services};
 
-/// The file of the addresses of services.
-pub(crate) const SERVICES: &str = "services.json";
 /// The file of the names of shared networks.
 pub(crate) const SHARED_NAMES: &str = "names.json";
 
@@ -66,40 +62,18 @@ impl State {
         remove(&self.run.join(SHARED_NAMES))
     }
 
-    /// The addresses that are reserved for services.
-    pub(crate) fn services(&self) -> Result<Services> {
-        Ok(read(&self.services_file())?.unwrap_or_default())
-    }
-
-    pub(crate) fn services_on(&self, network_id: &str) -> Result<Vec<Service>> {
-        let mut services = self.services()?.services;
-        services.retain(|service| service.network_id == network_id);
-        Ok(services)
-    }
-
-    pub(crate) fn put_services(&self, services: &Services) -> Result<()> {
-        if *services == Services::default() {
-            return remove(&self.services_file());
-        }
-        write_over(&self.services_file(), services)
-    }
-
-    pub(crate) fn services_file(&self) -> PathBuf {
-        self.run_dir().join(SERVICES)
-    }
-
     /// Published TCP ports that a process of this host answers on.
-    pub(crate) fn open_ports(&self, of: Ingress) -> Result<BTreeSet<u16>> {
-        Ok(read(&self.open_ports_file(of))?.unwrap_or_default())
+    pub(crate) fn open_ports(&self) -> Result<BTreeSet<u16>> {
+        Ok(read(&self.open_ports_file())?.unwrap_or_default())
     }
 
-    /// Records the ports that are open for an ingress.
-    pub(crate) fn put_open_ports(&self, of: Ingress, ports: &BTreeSet<u16>) -> Result<()> {
+    /// Records the ports that are open for the ingress.
+    pub(crate) fn put_open_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
         if ports.is_empty() {
-            return remove(&self.open_ports_file(of));
+            return remove(&self.open_ports_file());
         }
         make_dir(&self.run)?;
-        write_over(&self.open_ports_file(of), ports)
+        write_over(&self.open_ports_file(), ports)
     }
 
     /// Returns whether this host is a node of a cluster, or is joining one.
@@ -120,11 +94,8 @@ impl State {
         self.run.join("node.json")
     }
 
-    fn open_ports_file(&self, of: Ingress) -> PathBuf {
-        self.run.join(match of {
-            Ingress::Cluster => "open-ports.json",
-            Ingress::Host => "site-ports.json",
-        })
+    fn open_ports_file(&self) -> PathBuf {
+        self.run.join("open-ports.json")
     }
 
     /// Locked by the resolver while it runs. Contains its PID.
@@ -339,13 +310,7 @@ impl State {
             .ok()
             .and_then(|text| text.parse().ok());
         let released = match network.driver {
-            Driver::Bridge => {
-                let services = self.services_on(&network.id)?.into_iter();
-                services
-                    .flat_map(|service| service.addresses.into_keys())
-                    .collect()
-            }
-            Driver::Macvlan | Driver::Ipvlan => Vec::new(),
+            Driver::Bridge | Driver::Macvlan | Driver::Ipvlan => Vec::new(),
             Driver::Overlay => reuse::recently_released(&self.released_dir())?,
         };
         let ranges = network.ranges();

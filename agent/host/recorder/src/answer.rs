@@ -2,8 +2,7 @@
 
 use engine::Engine;
 use jiff::Timestamp;
-use model::http::{self, Site};
-use telemetry::{NodeResponse, Query, QueryResponse, Reply, SiteInfo};
+use telemetry::{NodeResponse, Query, QueryResponse, Reply};
 
 use crate::error::Error;
 use crate::frames::FrameStore;
@@ -16,7 +15,7 @@ pub const HOST_ID: &str = "host";
 /// Answers a query as the node with this ID. It blocks, for some seconds at most.
 ///
 /// # Errors
-/// The history or the containers can't be read.
+/// The history can't be read.
 pub fn answer(engine: &Engine, node: &str, query: &Query) -> Result<QueryResponse, Error> {
     let now = Timestamp::now();
     let config = engine.config();
@@ -28,12 +27,6 @@ pub fn answer(engine: &Engine, node: &str, query: &Query) -> Result<QueryRespons
     if let Some(wanted) = &query.requests {
         let requests = RequestStore::new(frames.directory(), config.ingress_socket());
         answer.requests = requests.search(wanted, &query.selection, node, now)?;
-    }
-    if query.lists_sites {
-        answer.sites = sites_of_projects(engine)?;
-        answer
-            .sites
-            .retain(|site| site.is_in(&query.selection, now));
     }
     Ok(answer)
 }
@@ -52,26 +45,4 @@ pub fn ask_host(engine: &Engine, query: &Query) -> Result<Reply, Error> {
         nodes: vec![host],
         ..Reply::default()
     })
-}
-
-fn sites_of_projects(engine: &Engine) -> Result<Vec<SiteInfo>, Error> {
-    let mut all = Vec::new();
-    for container in engine.containers().list(true)? {
-        let Some(served) = container.record.spec.http else {
-            continue;
-        };
-        let ports = served.ports.iter().map(|(published, _)| *published);
-        // A service with invalid labels is not served, and is in the list of problems.
-        let rules = http::rules(&served.labels).unwrap_or_default();
-        let sites = Site::on_ports(rules, &ports.collect());
-        let page = engine.sites().maintenance_page(&served.service)?;
-        for site in &sites {
-            let mut info = SiteInfo::of(&served.service, site);
-            info.is_in_maintenance |= page.is_some();
-            all.push(info);
-        }
-    }
-    all.sort();
-    all.dedup_by(|one, other| one.key == other.key);
-    Ok(all)
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ingress::{Client, MaintenanceTimes, SiteTraffic, Source};
+use ingress::{Client, MaintenanceTimes, SiteTraffic};
 use jiff::Timestamp;
 use telemetry::{ChangeKind, Frame, SiteKey};
 
@@ -78,7 +78,7 @@ impl TrafficSampler {
     /// It connects anew each time, because an ingress doesn't end while it has a client.
     fn read(&self) -> Result<Vec<(SiteKey, SiteTraffic)>, Error> {
         let ask = async {
-            match Client::connect(&self.socket, Source::Projects).await {
+            match Client::connect(&self.socket).await {
                 Err(error) if error.is_not_running() => Ok(Vec::new()),
                 connected => connected?.traffic().await,
             }

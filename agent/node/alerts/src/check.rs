@@ -81,10 +81,7 @@ pub fn send_test(store: &Store) -> Result<SecretUrl, Error> {
             .push(Notice::default(), Timestamp::now().into());
         document.error = None;
     })?;
-    match store {
-        Store::Cluster(_) => wait_for_leader(store, id)?,
-        Store::Host(..) => deliver(store, &document)?,
-    }
+    wait_for_leader(store, id)?;
     Ok(document.webhook)
 }
 

@@ -1,8 +1,5 @@
 //! The errors of this crate.
 
-use std::io;
-use std::path::PathBuf;
-
 use diagnosis::Problem;
 
 /// Why alerts can't be changed or sent. No message contains a secret URL.
@@ -38,7 +35,4 @@ pub enum Error {
     /// The state can't be encoded.
     #[error(transparent)]
     Encode(serde_json::Error),
-    /// An operation on a file has failed.
-    #[error("{0} {1}")]
-    Io(&'static str, PathBuf, #[source] io::Error),
 }

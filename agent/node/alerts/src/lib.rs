@@ -1,9 +1,9 @@
 #![forbid(unsafe_code)]
-//! Reports the problems of a cluster or a host to a webhook.
+//! Reports the problems of a cluster to a webhook.
 //!
-//! [`check()`] runs regularly: on the leader of a cluster from `minid`, and on one host from a
-//! timer. It gives the findings of `doctor` to the [`Tracker`], which queues notices. These are put
-//! into the [`Store`] before they are sent, and removed after the webhook has accepted them.
+//! The `minid` of the leader runs [`check()`] regularly. It gives the findings of `doctor` to the
+//! [`Tracker`], which queues notices. These are put into the [`Store`] before they are sent, and
+//! removed after the webhook has accepted them.
 
 mod ack;
 mod check;
@@ -19,7 +19,7 @@ pub use ack::{Selector, acknowledge, withdraw};
 pub use check::{check, send_test};
 pub use error::Error;
 pub use message::Format;
-pub use settings::{Settings, configure, inherit};
-pub use store::{Document, Files, Store};
+pub use settings::{Settings, configure};
+pub use store::{Document, Store};
 pub use tracker::{AlertHistory, Tracker};
 pub use webhook::SecretUrl;

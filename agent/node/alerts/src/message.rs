@@ -31,7 +31,7 @@ pub(crate) struct Message {
 
 impl Message {
     /// `omitted` is the number of earlier notices that are lost. `source` is the name of the
-    /// cluster or the host.
+    /// cluster.
     pub(crate) fn of(notices: &[Notice], omitted: usize, source: &str, format: Format) -> Message {
         let text = text(notices, omitted, source);
         let as_json = vec![("content-type", "application/json")];

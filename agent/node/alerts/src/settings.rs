@@ -3,7 +3,6 @@
 use crate::error::Error;
 use crate::message::Format;
 use crate::store::{Document, Store};
-use crate::tracker::Tracker;
 use crate::webhook::SecretUrl;
 
 const DEFAULT_AFTER_MS: u64 = 120_000;
@@ -12,7 +11,7 @@ const CLUSTER_NAME: &str = "cluster";
 
 /// New values for the settings in a [`Document`]. `None` leaves a setting as it is.
 pub struct Settings {
-    /// The name of the cluster or the host in messages.
+    /// The name of the cluster in messages.
     pub name: Option<String>,
     /// The URL that gets the alerts.
     pub webhook: Option<SecretUrl>,
@@ -25,19 +24,14 @@ pub struct Settings {
 }
 
 /// Switches alerts on, or changes their settings.
-pub fn configure(store: &Store, new: &Settings, hostname: &str) -> Result<(), Error> {
-    let name = match store {
-        Store::Cluster(_) => CLUSTER_NAME,
-        Store::Host(..) => hostname,
-    };
-
+pub fn configure(store: &Store, new: &Settings) -> Result<(), Error> {
     store.configure(|old| {
         if old.is_none() && new.webhook.is_none() {
             return Err(Error::NoWebhook);
         }
 
         let old = old.unwrap_or_else(|| Document {
-            name: name.to_owned(),
+            name: CLUSTER_NAME.to_owned(),
             after_ms: DEFAULT_AFTER_MS,
             ..Document::default()
         });
@@ -50,16 +44,4 @@ pub fn configure(store: &Store, new: &Settings, hostname: &str) -> Result<(), Er
             ..old
         })
     })
-}
-
-/// Gives a cluster the settings of a host, unless it has its own.
-pub fn inherit(cluster: &Store, host: Document, hostname: &str) -> Result<(), Error> {
-    let is_named = host.name != hostname;
-    let new = Document {
-        name: if is_named { &host.name } else { CLUSTER_NAME }.to_owned(),
-        tracker: Tracker::default(),
-        error: None,
-        ..host
-    };
-    cluster.configure(|old| Ok(old.unwrap_or_else(|| new.clone())))
 }

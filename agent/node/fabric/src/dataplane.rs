@@ -239,8 +239,7 @@ impl Dataplane {
         Snapshot::remove(&self.snapshot_file)?;
         // For as long as the snapshot was there, `restore_tables` could bring them back.
         let removed = removed.and(self.tables.remove());
-        self.networks
-            .open_ports(network::Ingress::Cluster, &BTreeSet::new())?;
+        self.networks.open_ports(&BTreeSet::new())?;
         removed.and(unlinked)?;
         self.networks.pass_firewalls().map(drop)
     }

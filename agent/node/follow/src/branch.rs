@@ -8,7 +8,7 @@ use model::following::{DeployAttempt, Follower, FollowerSpec};
 use orchestrator::following::{Step, next_step, note_check};
 
 use crate::error::Error;
-use crate::git::{Checkout, Remote, Trust};
+use crate::git::{Remote, Trust};
 use crate::now;
 use crate::output::{Ended, one_line};
 use crate::store::Store;
@@ -70,11 +70,7 @@ pub fn check(
         return Ok(());
     }
 
-    let trust = match store {
-        Store::Cluster(_) => Trust::None,
-        Store::Host(_) => Trust::Full,
-    };
-    let remote = Remote::open(&follower, &workspace.home()?, trust)?;
+    let remote = Remote::open(&follower, &workspace.home()?, Trust::None)?;
     let check = Check {
         store,
         name,
@@ -117,7 +113,7 @@ impl Check<'_> {
             return Ok((step, checkout.tree));
         };
 
-        let step = match self.check_out(&commit, &checkout) {
+        let step = match self.remote.check_out(&commit, &checkout) {
             Ok(()) => Step::Start(attempt),
             // Otherwise it would be fetched again at each check.
             Err(error @ (Error::TooLarge(_) | Error::InvalidCommit(_))) => {
@@ -131,15 +127,6 @@ impl Check<'_> {
             Err(error) => return Err(error),
         };
         Ok((step, checkout.tree))
-    }
-
-    fn check_out(&self, commit: &str, checkout: &Checkout) -> Result<(), Error> {
-        self.remote.check_out(commit, checkout)?;
-        // The sandbox of a stack has no way to their servers.
-        if matches!(self.store, Store::Host(_)) {
-            self.remote.add_submodules(checkout)?;
-        }
-        Ok(())
     }
 
     fn deploy(

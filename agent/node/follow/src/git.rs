@@ -65,7 +65,7 @@ const MAX_KNOWN_HOSTS_BYTES: u64 = 16 << 10;
 /// The rights that the authors and the server of a repository have on this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// All that this process may do, as with a project.
+    /// All that this process may do.
     Full,
     /// Nothing, so `git` runs in a [sandbox](crate::sandbox).
     None,
@@ -220,27 +220,6 @@ impl Remote {
             checked_out => checked_out?,
         };
         git(&["clean", "--quiet", "-ffdx"])?;
-        Ok(())
-    }
-
-    /// Adds the submodules to a tree that is [checked out](Self::check_out).
-    pub(crate) fn add_submodules(&self, checkout: &Checkout) -> Result<(), Error> {
-        if !checkout.tree.join(".gitmodules").exists() {
-            return Ok(());
-        }
-
-        let git = |arguments: &[&str]| self.git(arguments, Some(checkout));
-        // Relative addresses of submodules begin at this one.
-        git(&["config", "remote.origin.url", &self.source.public_url()])?;
-        git(&["submodule", "--quiet", "sync", "--recursive"])?;
-        git(&[
-            "submodule",
-            "--quiet",
-            "update",
-            "--init",
-            "--force",
-            "--recursive",
-        ])?;
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //!
 //! A check is a client like any other: it asks what a [branch] or [tag](tags) refers to, and lets
 //! its caller run an ordinary deployment. `orchestrator::following` decides whether one is due.
-//! Checks are started by `minid` on the leader of a cluster, and by a timer on one host.
+//! Checks are started by `minid` on the leader of a cluster.
 //!
 //! An attempt is put into the [`Store`] before it begins. So one that is killed is repeated, also
 //! by another leader, and one that has failed is not.

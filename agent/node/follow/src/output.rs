@@ -30,15 +30,14 @@ pub struct Ended {
     pub log: String,
 }
 
-/// Runs a `minictl` that deploys, with `input` on its standard input. Its output also goes to
-/// `echo`. Returns `None` if a signal has ended it, such as that of a shutdown.
+/// Runs a `minictl` that deploys, with `input` on its standard input. Returns `None` if a signal
+/// has ended it, such as that of a shutdown.
 ///
 /// Each time that it has been silent for a second, `gives_way` is called with the whole length of
 /// that silence. If it returns true, the deployment is interrupted.
 pub fn run_logged(
     mut command: Command,
     input: &[u8],
-    echo: &mut dyn Write,
     gives_way: &dyn Fn(Duration) -> bool,
 ) -> io::Result<Option<Ended>> {
     let (output, writer) = io::pipe()?;
@@ -70,8 +69,6 @@ pub fn run_logged(
         }
         match chunks.recv_timeout(Duration::from_secs(1)) {
             Ok(chunk) => {
-                // A closed terminal is no reason to give up a deployment.
-                let _ = echo.write_all(&chunk);
                 log.extend(chunk);
                 log.drain(..log.len().saturating_sub(LOG_BYTES));
                 last_output = Instant::now();
@@ -173,7 +170,7 @@ mod tests {
     fn run(script: &str) -> Option<Ended> {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("cat; {script}")]);
-        run_logged(command, b"input\n", &mut io::sink(), &|_| false).unwrap()
+        run_logged(command, b"input\n", &|_| false).unwrap()
     }
 
     #[test]

@@ -36,13 +36,13 @@ impl Workspace {
         Workspace {
             name: name.to_owned(),
             run: config.run_root.join(DIRECTORY).join(name),
-            lock_file: checkup::branch_check_file(config, name),
+            lock_file: config.run_root.join(DIRECTORY).join(name).join("lock"),
             data: config.data_root.join(DIRECTORY).join(name),
         }
     }
 
     /// Returns when the last check on this host has begun.
-    pub fn last_check(&self) -> io::Result<Option<Timestamp>> {
+    fn last_check(&self) -> io::Result<Option<Timestamp>> {
         let path = &self.lock_file;
         let modified = if_there(path.metadata().and_then(|status| status.modified()));
         Ok(modified.map_err(at(path))?.map(Timestamp::from))
@@ -63,6 +63,10 @@ impl Workspace {
         let directory = config.data_root.join(DIRECTORY);
         for name in files::names(&directory).map_err(at(&directory))? {
             let workspace = Workspace::of(config, &name);
+            if !workspace.data.is_dir() {
+                continue;
+            }
+
             let used_at = match workspace.last_check()? {
                 Some(time) => time,
                 None => workspace.repository_time()?,

@@ -19,7 +19,6 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::{Config, Problem};
 use crate::control_socket;
 use crate::protocol::{Applied, Identity, Reply, Request, receive, send, send_sockets};
-use crate::sources::Source;
 use crate::stats::{SiteTraffic, Stats};
 
 /// Why a request to an ingress failed.
@@ -63,7 +62,6 @@ pub type Result<T> = std::result::Result<T, Error>;
 pub struct Client {
     socket: PathBuf,
     stream: UnixStream,
-    source: Source,
     /// Why an older program still runs.
     older: Option<String>,
     /// The ports of the configuration that was applied. The process gets sockets for no others,
@@ -84,26 +82,16 @@ impl Client {
     /// a new process replaces the running one; no connection is refused or lost. If that fails, the
     /// old one keeps serving, and [`Applied::problems`] says why. `launcher` is a command that is
     /// given the program and its arguments; it may be empty.
-    pub async fn ensure(
-        launcher: &[OsString],
-        binary: &Path,
-        socket: &Path,
-        source: Source,
-    ) -> Result<Self> {
-        let Some((mut client, identity)) = Self::find(socket, source).await else {
+    pub async fn ensure(launcher: &[OsString], binary: &Path, socket: &Path) -> Result<Self> {
+        let Some((mut client, identity)) = Self::find(socket).await else {
             let Err(error) = start(launcher, binary, socket, false).await else {
-                return Self::wait(socket, source).await;
+                return Self::wait(socket).await;
             };
-            // The other source may have started one at the same time.
+            // Another process may have started one at the same time.
             sleep(OTHER_START).await;
-            let found = Self::find(socket, source).await;
+            let found = Self::find(socket).await;
             return found.map(|(client, _)| client).ok_or(error);
         };
-        // If both sources could replace the process, and had different programs, they would do so
-        // in turns for ever.
-        if source == Source::Projects && identity.serves_cluster {
-            return Ok(client);
-        }
         let installed = std::fs::metadata(binary).map_err(|error| Error::Start {
             binary: binary.to_owned(),
             reason: error.to_string(),
@@ -114,7 +102,7 @@ impl Client {
             Err(error) => Err(error),
         };
         match outcome {
-            Ok(()) => Self::wait(socket, source).await,
+            Ok(()) => Self::wait(socket).await,
             Err(error) => {
                 client.older = Some(format!("an older ingress serves on: {error}"));
                 Ok(client)
@@ -122,8 +110,8 @@ impl Client {
         }
     }
 
-    /// Connects to a running ingress, to configure and observe the sites of one source.
-    pub async fn connect(socket: &Path, source: Source) -> Result<Self> {
+    /// Connects to a running ingress.
+    pub async fn connect(socket: &Path) -> Result<Self> {
         let stream = control_socket::connect(socket)
             .await
             .map_err(|source| Error::Talk {
@@ -133,23 +121,22 @@ impl Client {
         Ok(Self {
             socket: socket.to_owned(),
             stream,
-            source,
             older: None,
             ports: BTreeSet::new(),
         })
     }
 
     /// Returns `None` if no process answers.
-    async fn find(socket: &Path, source: Source) -> Option<(Self, Identity)> {
-        let mut client = Self::connect(socket, source).await.ok()?;
+    async fn find(socket: &Path) -> Option<(Self, Identity)> {
+        let mut client = Self::connect(socket).await.ok()?;
         let identity = client.hello().await.ok()?;
         Some((client, identity))
     }
 
-    async fn wait(socket: &Path, source: Source) -> Result<Self> {
+    async fn wait(socket: &Path) -> Result<Self> {
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         loop {
-            match Self::connect(socket, source).await {
+            match Self::connect(socket).await {
                 Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(5)).await,
                 connected => return connected,
             }
@@ -176,7 +163,7 @@ impl Client {
             .iter()
             .map(|listener| listener.port)
             .collect();
-        let mut applied = match self.ask(&Request::Configure(self.source, config)).await? {
+        let mut applied = match self.ask(&Request::Configure(config)).await? {
             Reply::Applied(applied) => applied,
             other => return Err(unexpected(&other)),
         };
@@ -188,15 +175,6 @@ impl Client {
         let older = self.older.clone().map(Problem::general);
         applied.problems.extend(older);
         Ok(applied)
-    }
-
-    /// Returns the conflicts that these sites of projects would have with those of the cluster.
-    /// Nothing is changed.
-    pub async fn conflicts(&mut self, config: &Config) -> Result<Vec<Problem>> {
-        match self.ask(&Request::Check(Box::new(config.clone()))).await? {
-            Reply::Conflicts(conflicts) => Ok(conflicts),
-            other => Err(unexpected(&other)),
-        }
     }
 
     /// Returns its statistics. Ports that could not be bound for [`Client::apply`] are tried again.
@@ -217,7 +195,7 @@ impl Client {
         }
     }
 
-    /// Returns the counters of all sites, also those of the other source.
+    /// Returns the counters of all sites.
     pub async fn traffic(&mut self) -> Result<Vec<(SiteKey, SiteTraffic)>> {
         match self.ask(&Request::Traffic).await? {
             Reply::Traffic(sites) => Ok(sites),
@@ -226,7 +204,7 @@ impl Client {
     }
 
     async fn ask_for_stats(&mut self) -> Result<Stats> {
-        match self.ask(&Request::Stats(self.source)).await? {
+        match self.ask(&Request::Stats).await? {
             Reply::Stats(stats) => Ok(*stats),
             other => Err(unexpected(&other)),
         }
@@ -257,21 +235,20 @@ impl Client {
         Ok(!ports.is_empty())
     }
 
-    /// Removes the sites of this source. If the ingress has no others, it stops, and this returns
-    /// true: it accepts no more connections, and requests in flight get up to 30 seconds to finish.
-    pub async fn withdraw(mut self) -> Result<bool> {
+    /// Stops the ingress. It accepts no more connections, and requests in flight get up to 30
+    /// seconds to finish.
+    pub async fn stop(mut self) -> Result<()> {
         // A process that starts later has a name of its own, by which its clients find it.
         let names =
             control_socket::names(&self.socket).map_err(|source| self.cannot_talk(source))?;
-        match self.ask(&Request::Withdraw(self.source)).await? {
-            Reply::Noted => return Ok(false),
+        match self.ask(&Request::Stop).await? {
             Reply::Stopping => {}
             other => return Err(unexpected(&other)),
         }
         for name in names {
             sys::files::remove(&name).map_err(|source| self.cannot_talk(source))?;
         }
-        Ok(true)
+        Ok(())
     }
 
     async fn ask(&mut self, request: &Request) -> Result<Reply> {

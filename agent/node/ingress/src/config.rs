@@ -8,7 +8,7 @@ use model::http::{HttpProtocol, Page, RouteOptions};
 use model::{EndpointRole, HttpRules};
 use serde::{Deserialize, Serialize};
 
-/// All that one [`Source`](crate::Source) asks of an ingress. It replaces the previous one.
+/// All that an ingress is to serve. It replaces the previous configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
     /// Comes back in [`Applied`](crate::Applied) and in [`Stats`](crate::Stats): the version that
@@ -108,9 +108,6 @@ pub struct Route {
     /// The front page that new tasks have to match.
     #[serde(default)]
     pub expected_page: Option<Page>,
-    /// Whether another route gets its new requests. Its tasks still finish those that they have.
-    #[serde(skip)]
-    pub is_standby: bool,
 }
 
 impl Route {
@@ -132,7 +129,6 @@ impl Route {
             is_only_probed: false,
             is_compared: false,
             expected_page: None,
-            is_standby: false,
             protocol: match rules.protocol {
                 HttpProtocol::Http1 => Protocol::Http1,
                 HttpProtocol::H2c => Protocol::H2c,

@@ -1,8 +1,7 @@
 #![forbid(unsafe_code)]
 //! The HTTP ingress of a node: a reverse proxy that spreads requests over the tasks of services. It
 //! is a process of its own (`mini-ingress`), so that it outlives the daemon. A [`Client`]
-//! configures it over a socket. A host has one such process, which its projects and its cluster
-//! share: see [`Source`].
+//! configures it over a socket.
 //!
 //! - [`Client::ensure`] starts the process if none runs, and puts a new one in place of an older
 //!   one without a connection lost.
@@ -29,7 +28,6 @@ mod server;
 mod service;
 mod shares;
 mod site;
-mod sources;
 mod stats;
 mod table;
 mod tls;
@@ -42,5 +40,4 @@ pub use protocol::Applied;
 #[cfg(any(test, feature = "fuzz"))]
 pub use proxy::fuzz;
 pub use service::{Service, Task};
-pub use sources::Source;
 pub use stats::{BackendStats, MaintenanceTimes, ServiceStats, SiteTraffic, Stats};

@@ -15,7 +15,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
 
 use crate::config::{Config, Problem};
-use crate::sources::{Source, Sources};
 use crate::stats::{SiteTraffic, Stats};
 
 /// A request to an ingress.
@@ -24,23 +23,20 @@ use crate::stats::{SiteTraffic, Stats};
 pub(crate) enum Request {
     /// Get the identity of the ingress.
     Hello,
-    /// Apply this configuration of a source.
-    Configure(Source, Box<Config>),
-    /// Get the conflicts that this configuration of the host's projects would have.
-    Check(Box<Config>),
+    /// Apply this configuration.
+    Configure(Box<Config>),
     /// Accept connections for this port on the listening socket that follows the message.
     Listen(u16),
     /// This port can't be listened on, for this reason.
     CannotListen(u16, String),
-    /// Get the statistics of a source's sites.
-    Stats(Source),
+    /// Get the statistics.
+    Stats,
     /// Probe the services with these names for the next few seconds.
     Probe(Vec<String>),
     /// Get the counters of all sites.
     Traffic,
-    /// Remove the configuration of a source. If no other is left, stop accepting connections,
-    /// finish the open ones, and exit.
-    Withdraw(Source),
+    /// Stop accepting connections, finish the open ones, and exit.
+    Stop,
     /// Pass the listening sockets to the caller.
     TakeOver,
     /// The new process is serving, so the old one may stop.
@@ -55,15 +51,13 @@ pub(crate) enum Reply {
     Hello(Identity),
     /// The reply to `Configure`.
     Applied(Applied),
-    /// The reply to `Check`.
-    Conflicts(Vec<Problem>),
-    /// The reply to `Listen`, `CannotListen` and `Probe`, and to `Withdraw` if the process goes on.
+    /// The reply to `Listen`, `CannotListen` and `Probe`.
     Noted,
     /// The reply to `Stats`.
     Stats(Box<Stats>),
     /// The reply to `Traffic`.
     Traffic(Vec<(SiteKey, SiteTraffic)>),
-    /// The reply to `Serving`, and to the last `Withdraw`.
+    /// The reply to `Serving` and `Stop`.
     Stopping,
     /// The reply to `TakeOver`: the configuration, and the ports whose sockets follow in batches of
     /// [`SOCKETS_PER_MESSAGE`].
@@ -78,7 +72,7 @@ pub(crate) const SOCKETS_PER_MESSAGE: usize = 128;
 /// The state that a process passes to its successor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct HandoverState {
-    pub(crate) sources: Sources,
+    pub(crate) config: Config,
     pub(crate) ports: Vec<u16>,
 }
 
@@ -90,9 +84,6 @@ pub(crate) struct Identity {
     pub(crate) executable: (u64, u64),
     #[serde(default)]
     pub(crate) feature_level: u32,
-    /// Whether it has a configuration of the cluster.
-    #[serde(default)]
-    pub(crate) serves_cluster: bool,
 }
 
 /// The answer to a configuration.

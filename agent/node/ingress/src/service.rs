@@ -1,4 +1,4 @@
-//! From a service to its routes and certificates, for a cluster and for one host. Pure.
+//! From a service to its routes and certificates. Pure.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,7 +29,7 @@ pub struct Service<'a> {
     pub is_only_probed: bool,
 }
 
-/// A task, or a container of one host.
+/// A task of the service.
 #[derive(Debug)]
 pub struct Task {
     /// The ID of the task or container.

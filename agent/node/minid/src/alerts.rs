@@ -1,4 +1,4 @@
-//! Runs `minictl alert check` for the cluster while this node leads it.
+//! Runs `minictl internal check-alerts` for the cluster while this node leads it.
 //!
 //! It is a process of its own so that alerts are made by the code of `doctor` and `why`, and so
 //! that a manager needs no memory for them between two checks.
@@ -46,7 +46,7 @@ async fn check(options: &Options) -> io::Result<()> {
     let mut command = Command::new(&options.minictl);
     command
         .args(crate::ui::minictl(options).iter().skip(1))
-        .args(["alert", "check", "--cluster"])
+        .args(["internal", "check-alerts"])
         .env_remove("NOTIFY_SOCKET")
         .stdin(Stdio::null())
         .kill_on_drop(true);

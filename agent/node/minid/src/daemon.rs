@@ -96,7 +96,7 @@ impl Daemon {
     pub(crate) fn manager(&self) -> Result<Manager, Status> {
         match self.phase() {
             Phase::Inactive => Err(Status::failed_precondition(
-                "this node is not part of a cluster: deploy an application with `minictl stack up`, which creates one of this host alone; create one for several hosts with `minictl cluster init`; or join one with `minictl cluster join`",
+                "this node is not part of a cluster: deploy an application with `minictl up`, which creates one of this host alone; create one for several hosts with `minictl cluster init`; or join one with `minictl cluster join`",
             )),
             Phase::Locked(_) => Err(Status::failed_precondition("this manager is locked: unlock it with `minictl cluster unlock`")),
             Phase::Failed(reason) => Err(Status::failed_precondition(format!("this node can't take part in its cluster: {reason}"))),

@@ -56,7 +56,7 @@ fn check_branches(jobs: &mut BTreeMap<String, Job>, view: &View, options: &Optio
         let due = next_branch_check(follower, job.started_at, now);
         if job.is_free(now) && due.is_some_and(|due| due <= now) {
             let mut command = minictl(options);
-            command.args(["check-branch", "--cluster", "--", name]);
+            command.args(["check-branch", "--", name]);
             job.start(command.spawn(), now);
         }
     }

@@ -16,6 +16,7 @@ mod alerts;
 mod backups;
 mod boot_id;
 mod cluster;
+mod containers;
 mod daemon;
 mod description;
 mod docker_socket;
@@ -136,6 +137,7 @@ async fn run(options: Options) -> Result<()> {
     recorder::start(work::config(daemon.options())).map_err(Error::io("start", "the recorder"))?;
     tokio::spawn(metrics.serve(daemon.clone()));
     tokio::spawn(alerts::check_while_leading(daemon.clone()));
+    tokio::spawn(containers::report_problems(daemon.clone()));
     tokio::spawn(following::check_while_leading(daemon.clone()));
     let serving = tokio::spawn(socket.serve(daemon.clone(), ui));
     work::keep_networks_repaired(daemon.options())

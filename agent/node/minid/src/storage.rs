@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use api::v1::{StorageQuery, StorageReport};
 use engine::{Config, Engine};
+use model::NodeStorage;
 use model::volume::VolumeWriter;
-use model::{NodeStorage, ProjectSite};
 use safeguards::writer::Owner;
 use tokio::sync::watch;
 
@@ -105,7 +105,6 @@ fn answer(
             Ok(storage) => Some(NodeStorage {
                 project_writers: projects.writers.clone(),
                 projects: projects.names.iter().cloned().collect(),
-                project_sites: projects.sites.clone(),
                 ..storage
             }),
             // An empty report would mean that the volumes were removed.
@@ -150,8 +149,6 @@ struct Projects {
     names: BTreeSet<String>,
     /// Their services that write to volumes.
     writers: Vec<VolumeWriter>,
-    /// Their services that the ingress serves.
-    sites: Vec<ProjectSite>,
 }
 
 /// If the projects can't be listed, a plan misses them, but the engine still refuses to start a
@@ -160,21 +157,12 @@ fn find_projects(config: &Config) -> Projects {
     let find = || -> engine::Result<Projects> {
         let engine = Engine::open(config.clone())?;
         let mut names = BTreeSet::new();
-        let mut sites = Vec::new();
         for container in engine.containers().list(true)? {
-            let Some(project) = container.own_label(engine::COMPOSE_PROJECT_LABEL) else {
-                continue;
-            };
-            names.insert(project.to_owned());
-            let site = container.record.spec.http.as_ref().map(|http| ProjectSite {
-                project: project.to_owned(),
-                service: http.service.clone(),
-                ports: http.ports.iter().map(|(port, _)| (*port).into()).collect(),
-                labels: http.labels.clone(),
-            });
-            if let Some(site) = site.filter(|site| !sites.contains(site)) {
-                sites.push(site);
-            }
+            names.extend(
+                container
+                    .own_label(engine::COMPOSE_PROJECT_LABEL)
+                    .map(str::to_owned),
+            );
         }
         let active = engine.volumes().active_writers()?.into_iter();
         let writers = active
@@ -183,7 +171,6 @@ fn find_projects(config: &Config) -> Projects {
         Ok(Projects {
             names,
             writers: writers.collect(),
-            sites,
         })
     };
     find().unwrap_or_else(|error| {
@@ -216,10 +203,6 @@ fn scan(
             // A path that can't be read may have data.
             Ok(false) | Err(_) => storage.local.push(path.clone()),
         }
-    }
-    for (project, directory) in engine::uploads::with_data(data_root)? {
-        let directory = directory.display().to_string();
-        storage.uploaded_data.insert(project, directory);
     }
     if let Some(fault) = engine::disk_fault(data_root, reserve) {
         storage.fault = fault.to_owned();

@@ -123,8 +123,27 @@ impl WorkerState {
     }
 
     /// Reports the assignments that had to be left out.
-    pub(crate) fn set_problems(&self, all: Vec<Problem>) {
+    pub(crate) fn set_problems(&self, of_network: Vec<Problem>) {
+        self.replace_problems(of_network, |problem| problem.container.is_empty());
+    }
+
+    /// Reports what is wrong with the containers that are no tasks.
+    pub(crate) fn set_container_problems(&self, of_containers: Vec<Problem>) {
+        self.replace_problems(of_containers, |problem| !problem.container.is_empty());
+    }
+
+    fn replace_problems(&self, mut all: Vec<Problem>, is_replaced: fn(&Problem) -> bool) {
         let mut known = self.network.problems();
+        all.extend(
+            known
+                .all
+                .iter()
+                .filter(|problem| !is_replaced(problem))
+                .cloned(),
+        );
+        // The leader cuts a long report short, and the cluster's own problems matter more.
+        all.sort_by_key(|problem| !problem.container.is_empty());
+
         if known.all != all {
             known.number += 1;
             known.all = all;

@@ -183,6 +183,12 @@ impl Worker {
         self.send(Event::Removed);
     }
 
+    /// Tells the leader what is wrong with the containers of this host that are no tasks. Each
+    /// problem names its container.
+    pub fn report_containers(&self, problems: Vec<api::v1::Problem>) {
+        self.0.state.set_container_problems(problems);
+    }
+
     /// Replaces what gossip knows about the other nodes. New connections go to the nearest tasks on
     /// nodes that answer, if there are any, whatever the managers say.
     pub fn set_hints(&self, hints: NodeHints) {

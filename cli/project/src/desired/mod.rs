@@ -5,10 +5,7 @@ use std::path::Path;
 
 use compose::{Project, Service};
 use engine::{Container, RunSpec};
-use model::{
-    Dependency, FileKind, Listening, MountedFile, PortProtocol, PortSpec, ServiceMode, ServiceSpec,
-    Share, UpdateOrder,
-};
+use model::{Dependency, FileKind, MountedFile, ServiceMode, ServiceSpec, Share};
 use serde_json::{Map, Value};
 use service_container::{ComposeLabels, Role};
 use sha2::{Digest, Sha256};
@@ -17,7 +14,7 @@ use spec::network::{ContainerLink, DEFAULT_NETWORK, NetworkAttach, NetworkEndpoi
 use spec::volume::VolumeSpec;
 
 use crate::error::{Error, Result};
-use crate::{hooks, labels, site, writers};
+use crate::{hooks, labels, writers};
 
 /// The services with these names, or all if there are no names. With `dependencies`, also those
 /// that they depend on.
@@ -241,9 +238,6 @@ impl Template<'_> {
 
         let labels = &mut spec.container.labels;
         labels.extend(hooks::labels(&service.spec.task));
-        if service.spec.endpoint.mode() == model::EndpointMode::Dnsrr {
-            labels.insert(engine::DNSRR_LABEL.to_owned(), "true".to_owned());
-        }
         for network in &mut spec.networks {
             if let NetworkAttach::Network(endpoint) = network {
                 self.complete_endpoint(endpoint, name)?;
@@ -257,9 +251,6 @@ impl Template<'_> {
                 .collect::<Result<_>>()?,
             restart: service.host.restart,
             ports: service.host.ports.clone(),
-            http: site::of(self.project, service, self.directory, &self.salt),
-            port_group: Some(format!("{}/{}", self.project.name, service.name)),
-            drain_timeout: service.spec.endpoint.drain_timeout(),
             ..spec
         })
     }
@@ -336,7 +327,7 @@ fn hash(spec: &RunSpec) -> String {
         {
             *made = VolumeSpec::default();
         }
-        // Its ID counts, which a build or a rollback may have put in place of the name.
+        // Its ID counts, which a build may have put in place of the name.
         if let MountSource::Image { name, .. } = &mut mount.source {
             name.clear();
         }
@@ -370,64 +361,6 @@ fn without_defaults(value: Value, defaults: &Value) -> Value {
         }
         other => other,
     }
-}
-
-/// Why the old container of a service must stop before the new one starts; `None` if both may run
-/// for a while. `has_anonymous_volumes` says whether the new one inherits any, and `listening`
-/// where the old one listens.
-pub(crate) fn why_stop_first(
-    project: &Project,
-    service: &Service,
-    has_anonymous_volumes: bool,
-    listening: Option<&Listening>,
-) -> Option<String> {
-    let spec = &service.spec;
-    let reason = match spec.update_config().order() {
-        UpdateOrder::StopFirst => "its update order is stop-first",
-        _ if has_fixed_address(service) => "it has a fixed address",
-        _ if spec.is_job() || project.is_awaited_job(&service.name) => "it is a job",
-        UpdateOrder::StartFirst => return None,
-        _ if spec.task.networks.iter().any(|on| on.network == "host") => {
-            "it uses the host's network"
-        }
-        _ if shares_namespace(project, service) => "it shares a namespace with another container",
-        _ if has_anonymous_volumes || has_volumes_from(service) => "it writes to a volume",
-        _ if let Some(mount) = spec.task.container.written_data() => {
-            return Some(format!("it writes to {}", mount.source));
-        }
-        _ if listening.is_some_and(|old| !old.takes_connections(&published_ports(service))) => {
-            "it takes no connections"
-        }
-        UpdateOrder::Auto => return None,
-    };
-    Some(reason.to_owned())
-}
-
-/// Returns the ports that a service publishes, through the ingress or directly.
-pub(crate) fn published_ports(service: &Service) -> Vec<PortSpec> {
-    let mut published = service.spec.endpoint.ports.clone();
-    for mapping in &service.host.ports {
-        let protocol = match mapping.protocol {
-            spec::port::Protocol::Tcp => PortProtocol::Tcp,
-            _ => PortProtocol::Udp,
-        };
-        published.extend(mapping.pairs().map(|(_, target)| PortSpec {
-            target: target.into(),
-            protocol: protocol.into(),
-            ..PortSpec::default()
-        }));
-    }
-    published
-}
-
-/// Whether a service joins a namespace of another container, or another service joins its own.
-pub(crate) fn shares_namespace(project: &Project, service: &Service) -> bool {
-    let joins_it = |share: &Share| share.service() == Some(&service.spec.name);
-    let others = project.services.iter();
-    let mut shares = others.flat_map(|other| &other.spec.task.shares);
-
-    service.spec.task.shares.iter().any(Share::is_namespace)
-        || shares.any(|share| share.is_namespace() && joins_it(share))
 }
 
 /// Whether a service mounts the volumes of another container.

@@ -56,13 +56,6 @@ fn a_replica_has_the_names_and_labels_of_docker_compose() {
 }
 
 #[test]
-fn the_replicas_of_a_service_share_its_ports() {
-    let [first, second] = [1, 2].map(|number| replica("ports: ['8080:80']", number));
-    assert_eq!(first.ports, second.ports);
-    assert!(first.port_group.is_some() && first.port_group == second.port_group);
-}
-
-#[test]
 fn namespaces_and_volumes_of_services_are_those_of_their_containers() {
     let spec = replica(
         "network_mode: 'service:db', pid: 'service:db', volumes_from: ['db:ro']",
@@ -122,49 +115,6 @@ fn the_hash_changes_only_with_what_needs_a_new_container() {
         ("container_name: other", true),
     ] {
         assert_eq!(hash(keys) != hash(""), changes, "{keys}");
-    }
-}
-
-#[test]
-fn two_containers_overlap_only_where_that_does_no_harm() {
-    let start_first = "deploy: {update_config: {order: start-first}}";
-    for (keys, expected) in [
-        ("ports: ['8080:80']", None),
-        (
-            "volumes: ['data:/data:ro', './site:/site:ro', '/run/a.sock:/a.sock']",
-            None,
-        ),
-        ("volumes: ['data:/data']", Some("it writes to shop_data")),
-        ("volumes: ['./db:/data']", Some("it writes to /shop/db")),
-        (&format!("volumes: ['data:/data'], {start_first}"), None),
-        ("network_mode: host", Some("it uses the host's network")),
-        (
-            "pid: 'service:db'",
-            Some("it shares a namespace with another container"),
-        ),
-        ("deploy: {mode: replicated-job}", Some("it is a job")),
-        (
-            &format!("networks: {{default: {{ipv4_address: 10.0.0.5}}}}, {start_first}"),
-            Some("it has a fixed address"),
-        ),
-    ] {
-        let project = project(keys);
-        let reason = why_stop_first(&project, &project.services[1], false, None);
-        assert_eq!(reason.as_deref(), expected, "{keys}");
-    }
-    let plain = project("");
-    assert!(why_stop_first(&plain, &plain.services[1], true, None).is_some());
-
-    for (keys, ports, stops_first) in [
-        ("", &[][..], true),
-        ("", &[80], false),
-        ("ports: ['8080:80']", &[], false),
-        (start_first, &[], false),
-    ] {
-        let project = project(keys);
-        let listening = Listening::new(ports, &[]);
-        let reason = why_stop_first(&project, &project.services[1], false, Some(&listening));
-        assert_eq!(reason.is_some(), stops_first, "{keys} {ports:?}");
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) struct PlanArgs {
     pub(crate) remove_orphans: bool,
 }
 
-/// List the deployments of the application
+/// List the deployments of a stack
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Example: minictl compose history
@@ -26,7 +26,7 @@ pub(crate) struct HistoryArgs {
     pub(crate) format: Option<String>,
 }
 
-/// Return to an earlier deployment, with its images and settings
+/// Return a stack to an earlier deployment, with its images and settings
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -62,7 +62,7 @@ pub(crate) struct DataArgs {
     pub(crate) yes: bool,
 }
 
-/// Make a stack of a project that runs on a manager, with its data, images and certificates
+/// Make a stack of a project that runs on a server, with its data and its images
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Without --apply or --undo, it prints a plan and changes nothing. If the stack doesn't become healthy, the project comes back.
@@ -75,11 +75,8 @@ pub(crate) struct AdoptArgs {
     #[arg(long)]
     pub(crate) apply: bool,
     /// Bring the project back after a move was interrupted
-    #[arg(long, conflicts_with_all = ["apply", "stop_first"])]
+    #[arg(long, conflicts_with = "apply")]
     pub(crate) undo: bool,
-    /// Never run a service twice, even if the project has no data; this causes a pause
-    #[arg(long)]
-    pub(crate) stop_first: bool,
     /// Go back if the stack is not ready after this long
     #[arg(long, value_name = "DURATION", default_value = "2m")]
     pub(crate) wait_timeout: Span,

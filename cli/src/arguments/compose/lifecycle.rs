@@ -18,10 +18,10 @@ pub(crate) struct TopLevelUp {
 /// Create or update the application of a compose file
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Without -d, it shows their logs, and Ctrl-C stops them. Run it again after a change: \
-    only what has changed is replaced.\n\n\
-    An application is a project of one host or a stack of a cluster, and stays what it is. A new one becomes a \
-    stack on a manager, unless you use --local. Ctrl-C leaves a stack running.\n\n\
+    after_help = "Without -d, it shows the logs. Run it again after a change: only what has changed is replaced.\n\n\
+    Where minid runs, root's new application becomes a stack: it gets sites, releases and rollbacks, and Ctrl-C leaves \
+    it running. Elsewhere, and with --local, --watch, --abort-on-* or --exit-code-from, it becomes a project as in \
+    Docker Compose, which Ctrl-C stops. An application stays what it is.\n\n\
     Examples:\n  minictl up\n  minictl up -d --build --wait\n  minictl up -d --scale worker=3\n  \
     minictl up --exit-code-from tests"
 )]

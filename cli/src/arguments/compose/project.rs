@@ -31,7 +31,7 @@ pub(crate) struct ProjectArgs {
     /// Name containers as Compose 1 did: shop_web_1
     #[arg(long)]
     pub(crate) compatibility: bool,
-    /// Act on a project of this host, even on a manager, where a new application would be a stack
+    /// Act on a project of this host, even on a server, where a new application would be a stack
     #[arg(long, global = true)]
     pub(crate) local: bool,
     /// Only show what would be done, or fail if that is not known

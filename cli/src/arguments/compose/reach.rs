@@ -220,7 +220,6 @@ impl ComposeCommand {
             Self::Adopt(AdoptArgs {
                 apply: _,
                 undo: _,
-                stop_first: _,
                 wait_timeout: _,
                 with_registry_auth: _,
             }) => using(ProjectUse::Start, &[])

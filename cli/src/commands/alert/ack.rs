@@ -8,13 +8,13 @@ use client::acknowledged::name_of;
 use diagnosis::Problem;
 use spec::duration::rough;
 
-use super::scope::problems_for;
 use crate::arguments::alert::AckArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
+use crate::problems;
 
 pub(crate) fn ack(args: &AckArgs, invocation: &Invocation) -> Outcome {
-    let store = args.scope.open(invocation)?;
+    let store = Store::new(invocation.client()?);
     let duration = Duration::from_millis(args.duration_ms);
     let subject = &args.subject;
     let selector = Selector {
@@ -27,9 +27,10 @@ pub(crate) fn ack(args: &AckArgs, invocation: &Invocation) -> Outcome {
         return Ok(0);
     }
 
-    let problems = problems_for(&store, invocation)?;
+    let mut problems = problems::of_cluster(&invocation.client()?, false)?;
+    problems.retain(Problem::needs_action);
     let chosen = match alerts::acknowledge(&store, problems, selector, duration) {
-        Err(Error::NoSuchProblem(others)) => return Err(no_such_problem(args, &others, &store)),
+        Err(Error::NoSuchProblem(others)) => return Err(no_such_problem(args, &others)),
         chosen => chosen?,
     };
 
@@ -48,7 +49,7 @@ pub(crate) fn ack(args: &AckArgs, invocation: &Invocation) -> Outcome {
     Ok(0)
 }
 
-fn no_such_problem(args: &AckArgs, problems: &[Problem], store: &Store) -> Failure {
+fn no_such_problem(args: &AckArgs, problems: &[Problem]) -> Failure {
     let mut message = format!("{} has no such problem now", args.subject);
 
     let others: BTreeSet<String> = problems
@@ -58,9 +59,6 @@ fn no_such_problem(args: &AckArgs, problems: &[Problem], store: &Store) -> Failu
     if !others.is_empty() {
         let others: Vec<String> = others.into_iter().collect();
         message += &format!("; you can acknowledge {}", others.join(", "));
-    }
-    if matches!(store, Store::Cluster(_)) {
-        message += "; for this host and its own containers, add --local";
     }
     Failure::new(message)
 }

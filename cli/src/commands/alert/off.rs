@@ -1,11 +1,12 @@
 //! `minictl alert off`.
 
-use crate::arguments::alert::OffArgs;
+use alerts::Store;
+
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
-pub(crate) fn off(args: &OffArgs, invocation: &Invocation) -> Outcome {
-    args.scope.open(invocation)?.remove()?;
+pub(crate) fn off(invocation: &Invocation) -> Outcome {
+    Store::new(invocation.client()?).remove()?;
     print("Alerts are off\n")?;
     Ok(0)
 }

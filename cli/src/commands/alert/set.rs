@@ -1,11 +1,9 @@
 //! `minictl alert set`.
 
 use alerts::{SecretUrl, Settings, Store};
-use console::warn;
 
-use super::scope::host_store;
 use crate::arguments::alert::{Format, SetArgs};
-use crate::commands::system::timer::has_timer;
+use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -28,31 +26,11 @@ pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
         }),
         after_ms: args.after,
     };
-    let store = args.scope.open(invocation)?;
-    alerts::configure(&store, &settings, &engine::system::name())?;
+    let store = Store::new(single::ensure(invocation)?);
+    alerts::configure(&store, &settings)?;
 
-    let subject = match store {
-        Store::Cluster(_) => "the cluster",
-        Store::Host(..) => "this host",
-    };
-    print(&format!("Alerts of {subject} are on\n"))?;
-    if matches!(store, Store::Host(..)) && !has_timer(invocation)? {
-        warn(
-            "this host is only checked if mini-jobs.timer is active, or something else runs `minictl system jobs --run` every minute",
-        );
-    }
+    print("Alerts are on\n")?;
     Ok(0)
-}
-
-/// Gives a cluster without alerts the settings of this host, which keeps them for its projects.
-/// Returns whether the host has any.
-pub(crate) fn copy_to_cluster(invocation: &Invocation) -> Result<bool, Failure> {
-    let Some(own) = host_store(&invocation.on_this_host())?.load()? else {
-        return Ok(false);
-    };
-    let store = Store::Cluster(Box::new(invocation.client()?));
-    alerts::inherit(&store, own, &engine::system::name())?;
-    Ok(true)
 }
 
 /// Reads the value of an option: a URL, or `@` and the path of a file that has it.

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use alerts::Store;
 use client::acknowledged::Acknowledgement;
 use spec::Timestamp;
 use spec::duration::rough;
 
-use crate::arguments::alert::StatusArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-pub(crate) fn status(args: &StatusArgs, invocation: &Invocation) -> Outcome {
-    let store = args.scope.open(invocation)?;
+pub(crate) fn status(invocation: &Invocation) -> Outcome {
+    let store = Store::new(invocation.client()?);
     let stored = store.load()?.ok_or(alerts::Error::Off)?;
     let tracker = stored.tracker;
     let mut lines = vec![

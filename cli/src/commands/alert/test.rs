@@ -1,11 +1,12 @@
 //! `minictl alert test`.
 
-use crate::arguments::alert::TestArgs;
+use alerts::Store;
+
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
-pub(crate) fn test(args: &TestArgs, invocation: &Invocation) -> Outcome {
-    let webhook = alerts::send_test(&args.scope.open(invocation)?)?;
+pub(crate) fn test(invocation: &Invocation) -> Outcome {
+    let webhook = alerts::send_test(&Store::new(invocation.client()?))?;
     print(&format!("{webhook} has accepted the test message\n"))?;
     Ok(0)
 }

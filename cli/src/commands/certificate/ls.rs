@@ -3,7 +3,7 @@
 use model::CertificateSummary;
 use serde_json::{Value, json};
 
-use super::scope::{ScopeArgs, time};
+use super::wait::time;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing};
@@ -15,8 +15,6 @@ pub(crate) struct Args {
     /// Format the output: table, json, or a template such as '{{.Names}} {{.Renews}}'
     #[arg(long, value_name = "FORMAT")]
     format: Option<String>,
-    #[command(flatten)]
-    scope: ScopeArgs,
 }
 
 const COLUMNS: Columns = Columns {
@@ -33,9 +31,7 @@ const COLUMNS: Columns = Columns {
 };
 
 pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
-    let reply = args
-        .scope
-        .with(invocation, |scope| scope.ask(Default::default()))?;
+    let reply = invocation.client()?.certificates(Default::default())?;
     print(&listing(
         &reply.certificates.iter().map(row).collect::<Vec<_>>(),
         &COLUMNS,

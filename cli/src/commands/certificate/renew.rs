@@ -2,7 +2,7 @@
 
 use api::v1::CertificatesRequest;
 
-use super::scope::ScopeArgs;
+use super::wait::wait_for;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
@@ -13,19 +13,16 @@ use crate::invocation::Invocation;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl certificate renew example.org")]
 pub(crate) struct Args {
-    #[command(flatten)]
-    scope: ScopeArgs,
     /// Host names
     #[arg(required = true, value_name = "NAME", value_parser = |name: &str| name.to_ascii_lowercase().parse::<String>())]
     names: Vec<String>,
 }
 
 pub(crate) fn renew(args: &Args, invocation: &Invocation) -> Outcome {
-    args.scope.with(invocation, |scope| {
-        scope.ask(CertificatesRequest {
-            renew: args.names.clone(),
-            ..CertificatesRequest::default()
-        })?;
-        scope.wait_for(&args.names, true, None)
-    })
+    let client = invocation.client()?;
+    client.certificates(CertificatesRequest {
+        renew: args.names.clone(),
+        ..CertificatesRequest::default()
+    })?;
+    wait_for(&client, &args.names, true, None)
 }

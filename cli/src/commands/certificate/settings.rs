@@ -6,8 +6,8 @@ use api::v1::CertificatesRequest;
 use model::AcmeSettings;
 use remote::{Caller, FileArgument};
 
-use super::scope::{Scope, ScopeArgs};
 use crate::arguments::reach::Reach;
+use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -54,8 +54,6 @@ pub(crate) struct Args {
     /// public address
     #[arg(long, value_name = "BOOL")]
     precheck: Option<bool>,
-    #[command(flatten)]
-    scope: ScopeArgs,
 }
 
 impl Args {
@@ -71,7 +69,6 @@ impl Args {
             dns_hook: _,
             dns_delay: _,
             precheck: _,
-            scope: _,
         } = self;
         let paths = [ca_file, eab_file, dns_key_file].into_iter().flatten();
         let paths = paths.filter(|path| !path.is_empty());
@@ -108,42 +105,38 @@ pub(crate) fn settings(args: Args, invocation: &Invocation) -> Outcome {
         settings: Some(changes).filter(|settings| *settings != AcmeSettings::default()),
         ..CertificatesRequest::default()
     };
-    args.scope.with(invocation, |scope| {
-        let now = scope.ask(request)?.settings.unwrap_or_default();
-        for (name, value) in [
-            (
-                "For:",
-                match scope {
-                    Scope::Cluster(_) => "the cluster",
-                    Scope::Host(_) => "this host",
-                },
-            ),
-            ("Directory:", now.directory()),
-            (
-                "CA file:",
-                if now.roots_pem().is_empty() {
-                    ""
-                } else {
-                    "set"
-                },
-            ),
-            ("Email:", now.email()),
-            ("Profile:", now.profile()),
-            ("EAB:", now.eab()),
-            ("DNS server:", now.dns_server()),
-            ("DNS key:", now.dns_key()),
-            ("DNS hook:", now.dns_hook()),
-            (
-                "DNS delay:",
-                &format!("{}s", now.dns_delay_ms() as f64 / 1e3),
-            ),
-            ("Precheck:", &now.precheck().to_string()),
-        ] {
-            print(&format!(
-                "{name:12}{}\n",
-                if value.is_empty() { "-" } else { value }
-            ))?;
-        }
-        Ok(0)
-    })
+    let client = match request.settings {
+        Some(_) => single::ensure(invocation)?,
+        None => invocation.client()?,
+    };
+
+    let now = client.certificates(request)?.settings.unwrap_or_default();
+    for (name, value) in [
+        ("Directory:", now.directory()),
+        (
+            "CA file:",
+            if now.roots_pem().is_empty() {
+                ""
+            } else {
+                "set"
+            },
+        ),
+        ("Email:", now.email()),
+        ("Profile:", now.profile()),
+        ("EAB:", now.eab()),
+        ("DNS server:", now.dns_server()),
+        ("DNS key:", now.dns_key()),
+        ("DNS hook:", now.dns_hook()),
+        (
+            "DNS delay:",
+            &format!("{}s", now.dns_delay_ms() as f64 / 1e3),
+        ),
+        ("Precheck:", &now.precheck().to_string()),
+    ] {
+        print(&format!(
+            "{name:12}{}\n",
+            if value.is_empty() { "-" } else { value }
+        ))?;
+    }
+    Ok(0)
 }

@@ -79,7 +79,7 @@ pub(crate) fn init(args: Args, invocation: &Invocation) -> Outcome {
         print(&format!(
             "Cluster initialized: {server} is now a manager. If it has a firewall, open the managers' port (2377/tcp by default) for the other nodes.\nTo add a node, run:\n\n    minictl -H {server} node add ssh://root@HOST --package FILE\n"
         ))?;
-        report_inherited(&made)?;
+        made.warnings.iter().for_each(|warning| warn(warning));
         if !made.unlock_key.is_empty() {
             print(&unlock_key_message(&made.unlock_key))?;
         }
@@ -93,20 +93,11 @@ pub(crate) fn init(args: Args, invocation: &Invocation) -> Outcome {
         args.force_new_cluster,
     )?;
     print(&init_message(&made))?;
-    report_inherited(&made)?;
+    made.warnings.iter().for_each(|warning| warn(warning));
     if args.force_new_cluster {
         print_error(OLD_TASKS_WARNING);
     }
     Ok(0)
-}
-
-/// Prints what the cluster has taken over from its first host.
-fn report_inherited(made: &InitReply) -> Result<(), Failure> {
-    made.warnings.iter().for_each(|warning| warn(warning));
-    if made.inherited.is_empty() {
-        return Ok(());
-    }
-    print(&format!("\n{}", made.inherited))
 }
 
 /// The warning after a cluster was forced or restored: other nodes may still run old tasks.

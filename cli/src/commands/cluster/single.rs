@@ -20,7 +20,6 @@ pub(crate) fn ensure(invocation: &Invocation) -> Result<Client, Failure> {
         print_stderr(
             "This host is now a cluster of one node, which opens no port of its own. `minictl node add` adds more servers.\n",
         );
-        print_stderr(&created.inherited);
         for warning in &created.warnings {
             warn(warning);
         }

@@ -10,12 +10,11 @@ use engine::{Engine, Image, Reference, journal};
 use model::{Platform, StackSpec};
 
 use super::source::{ProjectSource, report};
-use super::uploads::Uploads;
 use crate::arguments::compose::deployments::AdoptArgs;
 use crate::arguments::compose::project::{Progress, Settings};
-use crate::commands::certificate::scope::{self, Scope};
+use crate::commands::certificate::wait as certificates;
+use crate::commands::cluster::single;
 use crate::commands::image::upload;
-use crate::commands::internal::inherit::copy_certificates;
 use crate::commands::stack;
 use crate::commands::stack::files::{DataFiles, Sender};
 use crate::commands::stack::source::DeployOptions;
@@ -28,9 +27,12 @@ use remote::StackFiles;
 pub(super) fn adopt(args: &AdoptArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     let name = source.name()?;
+    if args.apply && invocation.is_server() {
+        single::ensure(invocation)?;
+    }
     let Some(client) = invocation.manager()? else {
         return Err(Failure::new(format!(
-            "project {name} can only become a stack on a manager; run `minictl cluster init` on this host, or promote its node"
+            "only a manager can plan the move of project {name}; on a single server where minid runs, --apply makes it one, and on a worker, promote the node"
         )));
     };
 
@@ -48,7 +50,6 @@ pub(super) fn adopt(args: &AdoptArgs, source: &ProjectSource, invocation: &Invoc
         client: &client,
         frontend: &frontend,
         report,
-        stop_first: args.stop_first,
         start_timeout: args.wait_timeout.0,
     };
     let action = if args.undo {
@@ -67,8 +68,8 @@ pub(super) fn adopt(args: &AdoptArgs, source: &ProjectSource, invocation: &Invoc
         MoveOutcome::Deployed => {
             let view = client.find_stack(&name)?.unwrap_or_default();
             let services = view.services.iter().flat_map(|view| &view.service);
-            let hosts = scope::names(services.map(|service| &service.spec));
-            Scope::Cluster(&client).wait_for(&hosts, false, Some(args.wait_timeout.0))
+            let hosts = certificates::names(services.map(|service| &service.spec));
+            certificates::wait_for(&client, &hosts, false, Some(args.wait_timeout.0))
         }
         MoveOutcome::CleanedUp | MoveOutcome::Undone => Ok(0),
         MoveOutcome::RolledBack => Ok(1),
@@ -111,9 +112,7 @@ impl Frontend for Command<'_> {
         let (mut project, _) =
             compose::load_project(&request).map_err(|error| Failure::of(&error))?;
 
-        let uploads = Uploads::plan(&mut project, self.source, self.invocation)?;
-        let services: Vec<_> = project.services.iter().collect();
-        uploads.check(self.engine, &project, &services)?;
+        super::remote_files::prepare(&mut project, &self.invocation.caller)?;
         Ok((request, project))
     }
 
@@ -182,11 +181,6 @@ impl Frontend for Command<'_> {
         let files = StackFiles::new(stack.spec.clone(), stack.sources.clone(), &stack.request);
         let listings = sender.send(&mut spec, &files)?;
         Ok((spec, listings))
-    }
-
-    fn copy_certificates(&self) -> Result<(), Error> {
-        copy_certificates(self.client, self.engine)?;
-        Ok(())
     }
 
     fn follow(&self, reply: &DeployStackReply) -> bool {

@@ -1,10 +1,11 @@
 //! Decides whether a name means a project of this host or a stack of its cluster.
 //!
 //! An application is one or the other, never both, and one that exists stays what it is. A new one
-//! becomes a stack on a manager, unless `--local` is given.
+//! becomes a stack on a server, which is a host with `minid`, unless a project is asked for.
 
 use std::time::Duration;
 
+use api::v1::host_reply::State;
 use api::v1::{HasStackRequest, StackView, VolumeSummary};
 use client::Client;
 use compose::Project;
@@ -25,7 +26,10 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 /// What a verb does if the application does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum IfMissing {
+    /// It creates a stack on a server, and a project on any other host.
     Creates,
+    /// It creates a project on any host.
+    CreatesProject,
     /// It finds nothing, or only volumes and networks that a project has left.
     FindsNothing,
 }
@@ -64,7 +68,7 @@ fn find_here(
     if wants_project {
         invocation.require_local()?;
     }
-    if invocation.is_local() && !invocation.is_member() {
+    if invocation.is_local() && !invocation.is_server() {
         return Ok(Application::Project);
     }
     let name = source.name()?;
@@ -80,7 +84,6 @@ fn find_here(
         Traces::Containers => Known::Project,
         traces => match (ask(&client, &name, &mut view), traces) {
             (Ok(Known::NothingOnWorker), Traces::Tasks) => Known::StackOnWorker,
-            (Ok(Known::NothingOnManager), Traces::Data) => Known::Project,
             (Ok(known), _) => known,
             (Err(failure), Traces::Tasks) => return Err(failure),
             (Err(failure), _) => Known::Unanswered(failure.into_message()),
@@ -89,10 +92,22 @@ fn find_here(
     if if_missing == IfMissing::FindsNothing && !wants_project {
         warn_if_unknown(&name, &known);
     }
+    let has_cluster = !matches!(known, Known::NoCluster);
     Ok(match decide(&name, known, if_missing, wants_project)? {
         Kind::Project => Application::Project,
-        Kind::Stack => Application::Stack(Stack::new(client, name, view).into()),
+        Kind::Stack if has_cluster => Application::Stack(Stack::new(client, name, view).into()),
+        Kind::Stack => Application::Stack(Stack::before_cluster(client, name).into()),
     })
+}
+
+/// Returns the error for a command that a project doesn't have.
+pub(super) fn needs_stack(command: &str, source: &ProjectSource) -> Failure {
+    match source.name() {
+        Ok(name) => Failure::new(format!(
+            "{command} works only for a stack, and {name} is not one; as root on a host where minid runs, `minictl up` makes a stack, and `minictl compose adopt` converts a project"
+        )),
+        Err(failure) => failure,
+    }
 }
 
 /// In a cluster, a command that finds nothing may have been typed on the wrong node.
@@ -186,7 +201,7 @@ enum Kind {
     Stack,
 }
 
-/// What a node of a cluster knows about a name.
+/// What a server knows about a name.
 #[derive(Debug)]
 enum Known {
     Project,
@@ -195,6 +210,8 @@ enum Known {
     StackOnWorker,
     NothingOnManager,
     NothingOnWorker,
+    /// The server belongs to no cluster yet.
+    NoCluster,
     /// It is no project, and the cluster can't be asked for this reason.
     Unanswered(String),
 }
@@ -205,8 +222,9 @@ fn decide(
     if_missing: IfMissing,
     wants_project: bool,
 ) -> Result<Kind, Failure> {
+    let creates_stack = if_missing == IfMissing::Creates && !wants_project;
     match known {
-        Known::Project | Known::NothingOnWorker => Ok(Kind::Project),
+        Known::Project => Ok(Kind::Project),
         Known::Stack if wants_project => Err(Failure::new(format!(
             "{name} is a stack, and can't be a project too; leave out --local, or choose another name with -p"
         ))),
@@ -214,10 +232,11 @@ fn decide(
         Known::StackOnWorker => Err(Failure::new(format!(
             "{name} is a stack, and this node is not a manager; run this command on a manager"
         ))),
-        Known::NothingOnManager if if_missing == IfMissing::Creates && !wants_project => {
-            Ok(Kind::Stack)
-        }
-        Known::NothingOnManager => Ok(Kind::Project),
+        Known::NothingOnManager | Known::NoCluster if creates_stack => Ok(Kind::Stack),
+        Known::NothingOnWorker if creates_stack => Err(Failure::new(format!(
+            "{name} would become a stack, and this node is not a manager; run this command on a manager, or add --local for a project of this host"
+        ))),
+        Known::NothingOnManager | Known::NoCluster | Known::NothingOnWorker => Ok(Kind::Project),
         Known::Unanswered(_) if wants_project => Ok(Kind::Project),
         Known::Unanswered(why) => Err(Failure::new(format!(
             "can't find out whether {name} is a stack: {why}\nFor a project of this host, add --local."
@@ -231,8 +250,6 @@ enum Traces {
     Containers,
     /// Tasks of a stack.
     Tasks,
-    /// What a project that was deployed over ssh has written to its files.
-    Data,
     Nothing,
 }
 
@@ -243,13 +260,10 @@ fn on_this_host(name: &str, invocation: &Invocation) -> Result<Traces, Failure> 
             .iter()
             .any(|container| labels::get(container, label) == name)
     };
-    let uploads = engine::uploads::with_data(&invocation.config()?.data_root)?;
     Ok(if has_label(labels::PROJECT) {
         Traces::Containers
     } else if has_label(STACK_LABEL) {
         Traces::Tasks
-    } else if uploads.contains_key(name) {
-        Traces::Data
     } else {
         Traces::Nothing
     })
@@ -257,7 +271,11 @@ fn on_this_host(name: &str, invocation: &Invocation) -> Result<Traces, Failure> 
 
 /// Asks this host's daemon, and stores the stack in `view` if there is one.
 fn ask(client: &Client, name: &str, view: &mut Option<StackView>) -> Result<Known, Failure> {
-    if client.host_once()?.role() != NodeRole::Manager {
+    let host = client.host_once()?;
+    if host.state() == State::Inactive {
+        return Ok(Known::NoCluster);
+    }
+    if host.role() != NodeRole::Manager {
         let name = name.to_owned();
         return Ok(if client.has_stack(HasStackRequest { name })?.exists {
             Known::StackOnWorker
@@ -274,7 +292,7 @@ fn ask(client: &Client, name: &str, view: &mut Option<StackView>) -> Result<Know
 
 #[cfg(test)]
 mod tests {
-    use super::IfMissing::{Creates, FindsNothing};
+    use super::IfMissing::{Creates, CreatesProject, FindsNothing};
     use super::*;
 
     #[test]
@@ -295,7 +313,20 @@ mod tests {
                 false,
                 Some(Kind::Project),
             ),
-            (Known::NothingOnWorker, Creates, false, Some(Kind::Project)),
+            (
+                Known::NothingOnManager,
+                CreatesProject,
+                false,
+                Some(Kind::Project),
+            ),
+            (Known::Stack, CreatesProject, false, Some(Kind::Stack)),
+            (Known::NoCluster, Creates, false, Some(Kind::Stack)),
+            (Known::NoCluster, Creates, true, Some(Kind::Project)),
+            (Known::NoCluster, FindsNothing, false, Some(Kind::Project)),
+            (Known::NothingOnWorker, Creates, false, None),
+            (Known::NothingOnWorker, Creates, true, Some(Kind::Project)),
+            (unanswered(), Creates, false, None),
+            (unanswered(), CreatesProject, false, None),
             (unanswered(), FindsNothing, false, None),
             (unanswered(), Creates, true, Some(Kind::Project)),
         ] {

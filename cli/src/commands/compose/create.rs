@@ -13,7 +13,7 @@ pub(super) fn create(
     source: &ProjectSource,
     invocation: &Invocation,
 ) -> Outcome {
-    let (project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;
+    let project = super::images::load_to_run(source, &args.services, invocation)?;
     let services = project::select(&project, &args.services, true)?;
     let named = project::select(&project, &args.services, false)?;
     let engine = invocation.engine()?;
@@ -23,7 +23,6 @@ pub(super) fn create(
         ..args.create.options(named, false)
     };
     if source.args.dry_run {
-        uploads.check(&engine, &project, &services)?;
         return args
             .create
             .dry_run(&engine, &project, &services, &options, &invocation.caller);
@@ -32,6 +31,5 @@ pub(super) fn create(
     let images = &args.create.images;
     let project = images.ensure(&engine, &project, &services, &invocation.caller)?;
     let services = project::select(&project, &args.services, true)?;
-    uploads.send(&engine, &project, &services)?;
     detached(&engine, &project, &services, &options)
 }

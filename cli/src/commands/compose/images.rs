@@ -8,9 +8,8 @@ use project::{Event, Runner};
 use remote::Caller;
 use spec::mode::PullPolicy;
 
-use super::build_images::{BuildOptions, Built, Naming, build_all};
+use super::build_images::{BuildOptions, Built, build_all};
 use super::source::report;
-use super::uploads::Uploads;
 use crate::arguments::compose::project::{ImageArgs, Settings};
 use crate::arguments::image::build::ProgressMode;
 use crate::commands::compose::source::ProjectSource;
@@ -59,11 +58,7 @@ impl ImageArgs {
         }
 
         let to_build = self.to_build(engine, &services);
-        let mut options = BuildOptions::quiet(self.quiet_build);
-        // Two followed branches of one repository have the same names for different code.
-        if caller.is_unattended() {
-            options.naming = Naming::OnlyTags;
-        }
+        let options = BuildOptions::quiet(self.quiet_build);
         let built = build_all(engine, project, &to_build, &options, caller)?;
 
         // Two services may want one name for different platforms. No container is touched then.
@@ -172,11 +167,11 @@ pub(super) fn load_to_run(
     source: &ProjectSource,
     services: &[String],
     invocation: &Invocation,
-) -> Result<(Project, Uploads), Failure> {
+) -> Result<Project, Failure> {
     let mut project = source.load(services)?;
     super::application::refuse_data_of_stack(&project, invocation)?;
-    let uploads = Uploads::plan(&mut project, source, invocation)?;
-    Ok((project, uploads))
+    super::remote_files::prepare(&mut project, &invocation.caller)?;
+    Ok(project)
 }
 
 /// For each image that a service mounts, and for each `pre_start` hook with an image of its own:

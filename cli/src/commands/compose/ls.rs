@@ -7,7 +7,6 @@ use project::{is_active, labels};
 use serde_json::{Value, json};
 
 use crate::arguments::compose::information::LsArgs;
-use crate::commands::container::ps::note_maintenance;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::filter;
@@ -49,9 +48,6 @@ pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
         format => listing(&rows, &COLUMNS, format)?,
     })?;
 
-    if format.is_none() {
-        note_maintenance(&engine, &containers)?;
-    }
     Ok(0)
 }
 

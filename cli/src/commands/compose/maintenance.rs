@@ -1,15 +1,11 @@
 //! `minictl maintenance on` and `off`.
 
-use std::collections::BTreeMap;
-
 use api::v1::SetMaintenanceRequest;
 use model::Maintenance;
 use model::http::{self, Site};
-use project::labels;
 
 use super::application::{self, Application, IfMissing};
 use super::replica::source_of;
-use super::source::ProjectSource;
 use super::stack::Stack;
 use crate::arguments::everyday::MaintenanceCommand;
 use crate::failure::{Failure, Outcome, print};
@@ -19,7 +15,7 @@ use crate::invocation::Invocation;
 struct Served {
     /// Its name in the files.
     name: String,
-    /// Its ID in a cluster, or `PROJECT/SERVICE`.
+    /// Its ID in the cluster.
     id: String,
     /// Whether its own options give it a maintenance page.
     has_own_page: bool,
@@ -34,26 +30,18 @@ pub(crate) fn perform(command: MaintenanceCommand, invocation: &Invocation) -> O
         MaintenanceCommand::Off { sites } => (sites, None),
     };
     let source = source_of(&sites.application, &sites.services, invocation)?;
-    let application = application::find(&source, IfMissing::FindsNothing, invocation)?;
-
-    let served = match &application {
-        Application::Stack(stack) => of_stack(stack, &sites.services)?,
-        Application::Project => of_project(&source, &sites.services, invocation)?,
+    let Application::Stack(stack) =
+        application::find(&source, IfMissing::FindsNothing, invocation)?
+    else {
+        return Err(application::needs_stack("`maintenance`", &source));
     };
+
+    let served = of_stack(&stack, &sites.services)?;
     check(&source.name()?, &sites.services, &served)?;
 
     let mut code = 0;
     for service in served {
-        let late_nodes = match &application {
-            Application::Stack(stack) => set_in_cluster(stack, &service, page.clone())?,
-            Application::Project => {
-                let engine = invocation.engine_without_heal()?;
-                engine
-                    .sites()
-                    .set_maintenance_page(&service.id, page.as_deref())?;
-                Vec::new()
-            }
-        };
+        let late_nodes = set_in_cluster(&stack, &service, page.clone())?;
 
         let name = &service.name;
         if !late_nodes.is_empty() {
@@ -99,27 +87,6 @@ fn of_stack(stack: &Stack, names: &[String]) -> Result<Vec<Served>, Failure> {
         has_own_page: http::has_maintenance_page(&service.spec.labels),
     });
     Ok(served.collect())
-}
-
-fn of_project(
-    source: &ProjectSource,
-    names: &[String],
-    invocation: &Invocation,
-) -> Result<Vec<Served>, Failure> {
-    let (_, containers) = source.replicas(names, invocation)?;
-
-    let mut by_id = BTreeMap::new();
-    for container in &containers {
-        if let Some(site) = &container.record.spec.http {
-            let served = Served {
-                name: labels::service(container).to_owned(),
-                id: site.service.clone(),
-                has_own_page: http::has_maintenance_page(&site.labels),
-            };
-            by_id.insert(&site.service, served);
-        }
-    }
-    Ok(by_id.into_values().collect())
 }
 
 /// Returns a sentence for each node that may not have applied it yet.

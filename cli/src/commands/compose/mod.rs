@@ -17,7 +17,6 @@ mod events;
 mod exec;
 mod export;
 mod follow;
-mod history;
 pub(crate) mod images;
 mod kill;
 mod list_images;
@@ -32,10 +31,10 @@ mod printer;
 mod ps;
 mod pull;
 mod push;
+mod remote_files;
 mod replica;
 mod restart;
 mod rm;
-mod rollback;
 mod run;
 mod scale;
 mod settings;
@@ -47,7 +46,6 @@ mod stop;
 mod top;
 mod unpause;
 mod up;
-mod uploads;
 mod version;
 mod volumes;
 mod wait;
@@ -57,9 +55,9 @@ use crate::arguments::compose::project::{Progress, ProjectArgs};
 use crate::arguments::compose::{ComposeArgs, ComposeCommand};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
-use application::{Application, IfMissing};
+use application::{Application, IfMissing, needs_stack};
 use source::ProjectSource;
-pub(crate) use source::{REMOVE_ORPHANS, report};
+pub(crate) use source::REMOVE_ORPHANS;
 pub(crate) use stack::up_from_commit;
 
 impl ComposeCommand {
@@ -90,8 +88,9 @@ impl ComposeCommand {
             Self::Config(_) | Self::Ls(_) | Self::Version(_) => None,
             // For a while, its application is both a project and a stack.
             Self::Adopt(_) => None,
-            Self::Plan(_) => Some(IfMissing::Creates),
-            Self::Up(_) | Self::Create(_) | Self::Run(_) | Self::Scale(_) | Self::Watch(_) => {
+            Self::Watch(_) => Some(IfMissing::CreatesProject),
+            Self::Up(args) if args.needs_project() => Some(IfMissing::CreatesProject),
+            Self::Up(_) | Self::Create(_) | Self::Run(_) | Self::Scale(_) | Self::Plan(_) => {
                 Some(IfMissing::Creates)
             }
             _ => Some(IfMissing::FindsNothing),
@@ -144,8 +143,8 @@ fn run_verb(command: ComposeCommand, project: &ProjectSource, invocation: &Invoc
         ComposeCommand::Run(args) => run::run(args, project, invocation),
         ComposeCommand::Restart(args) => restart::restart(&args, project, invocation),
         ComposeCommand::Plan(args) => plan::plan(&args, project, invocation),
-        ComposeCommand::History(args) => history::list(&args, project, invocation),
-        ComposeCommand::Rollback(args) => rollback::roll_back(&args, project, invocation),
+        ComposeCommand::History(_) => Err(needs_stack("`compose history`", project)),
+        ComposeCommand::Rollback(_) => Err(needs_stack("`compose rollback`", project)),
         ComposeCommand::Adopt(args) => adopt::adopt(&args, project, invocation),
         ComposeCommand::Stop(args) => stop::stop(&args, project, invocation),
         ComposeCommand::Start(args) => start::start(&args, project, invocation),

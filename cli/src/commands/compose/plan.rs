@@ -15,10 +15,9 @@ use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
 pub(super) fn plan(args: &PlanArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
-    let (project, uploads) = load_to_run(source, &[], invocation)?;
+    let project = load_to_run(source, &[], invocation)?;
     let services = project::select(&project, &[], true)?;
     let engine = invocation.engine()?;
-    uploads.check(&engine, &project, &services)?;
     for service in services.iter().filter(|one| one.host.build.is_some()) {
         print_stderr(&format!(
             "A plan builds no images; if the sources of {} have changed, first run `minictl compose build`\n",
@@ -34,12 +33,7 @@ pub(super) fn plan(args: &PlanArgs, source: &ProjectSource, invocation: &Invocat
 }
 
 /// Prints what a deployment would change. The exit code says whether there is anything.
-pub(super) fn show(
-    engine: &Engine,
-    project: &Project,
-    services: &[&Service],
-    options: &UpOptions,
-) -> Outcome {
+fn show(engine: &Engine, project: &Project, services: &[&Service], options: &UpOptions) -> Outcome {
     let lines = Mutex::new(String::new());
     let collect = |event: Event<'_>| match event {
         Event::Progress { kind, name, text } => {

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 
 use crate::arguments::compose::information::{PsArgs, STATES};
 use crate::commands::compose::source::ProjectSource;
-use crate::commands::container::ps::note_maintenance;
 use crate::commands::container::view;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -81,9 +80,6 @@ pub(super) fn list(mut args: PsArgs, project: &ProjectSource, invocation: &Invoc
     };
     print(&text)?;
 
-    if !args.quiet && !args.only_services && args.format.is_none() {
-        note_maintenance(&opened.engine, &containers)?;
-    }
     Ok(0)
 }
 

@@ -19,7 +19,7 @@ use crate::output::pairs;
 pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     args.read_variables(source)?;
     let name = &args.service_and_command[..1];
-    let (project, uploads) = super::images::load_to_run(source, name, invocation)?;
+    let project = super::images::load_to_run(source, name, invocation)?;
     let needed = project::select(&project, name, !args.no_deps)?;
     let allowed = project::select(&project, name, false)?[0]
         .spec
@@ -34,7 +34,6 @@ pub(super) fn run(mut args: RunArgs, source: &ProjectSource, invocation: &Invoca
         .ensure(&engine, &project, &needed, &invocation.caller)?;
     let service = project::select(&project, name, false)?[0];
     let mut needed = project::select(&project, name, !args.no_deps)?;
-    uploads.send(&engine, &project, &needed)?;
     needed.retain(|other| other.name != service.name);
     let runner = Runner::new(&engine, &project.name, &report);
     let options = UpOptions {

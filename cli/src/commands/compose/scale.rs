@@ -12,7 +12,7 @@ use crate::invocation::Invocation;
 
 pub(super) fn scale(args: &ScaleArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     let names: Vec<String> = args.numbers.iter().map(|(name, _)| name.clone()).collect();
-    let (mut project, uploads) = super::images::load_to_run(source, &names, invocation)?;
+    let mut project = super::images::load_to_run(source, &names, invocation)?;
     let engine = invocation.engine()?;
 
     // New replicas get the image of the existing ones.
@@ -25,7 +25,6 @@ pub(super) fn scale(args: &ScaleArgs, source: &ProjectSource, invocation: &Invoc
     let mut new = services.clone();
     new.retain(|service| service.host.image_id.is_none() || !service.host.pre_start.is_empty());
     ImageArgs::default().ensure(&engine, &project, &new, &invocation.caller)?;
-    uploads.send(&engine, &project, &services)?;
     let options = UpOptions {
         scale: args.numbers.iter().cloned().collect(),
         keep_other_scales: true,

@@ -20,7 +20,6 @@ use super::follow::{Followers, Output};
 use super::source::{report, report_all};
 use super::watch::Watcher;
 use crate::arguments::compose::lifecycle::{CreateOptions, UpArgs};
-use crate::commands::certificate::scope as certificates;
 use crate::commands::compose::source::ProjectSource;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
@@ -110,13 +109,12 @@ pub(super) fn time_limit(seconds: Option<u64>) -> Option<Duration> {
 pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocation) -> Outcome {
     if args.monitor.is_some() {
         return Err(Failure::new(
-            "--monitor is only for stacks; in a project, set deploy.update_config.monitor",
+            "--monitor works only for a stack; a project replaces its containers without watching them, so leave it out",
         ));
     }
     args.create.remove_orphans |= source.removes_orphans()?;
     args.style.separate_stderr = true;
-    let (mut project, uploads) = super::images::load_to_run(source, &args.services, invocation)?;
-    project.commit = invocation.caller.commit(&project.directory);
+    let project = super::images::load_to_run(source, &args.services, invocation)?;
     let services = project::select(&project, &args.services, !args.no_deps)?;
     let is_named_job = |service: &&&Service| {
         service.spec.triggers.is_some() && args.services.contains(&service.name)
@@ -140,7 +138,6 @@ pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocati
     let engine = invocation.engine()?;
     args.create.check_volumes(&engine, &project, &services)?;
     if source.args.dry_run {
-        uploads.check(&engine, &project, &services)?;
         let options = args.options(&services);
         return args
             .create
@@ -153,23 +150,15 @@ pub(crate) fn up(mut args: UpArgs, source: &ProjectSource, invocation: &Invocati
     let images = &args.create.images;
     let project = images.ensure(&engine, &project, &services, &invocation.caller)?;
     let services = project::select(&project, &args.services, !args.no_deps)?;
-    uploads.send(&engine, &project, &services)?;
     if args.detach || args.wait || args.no_start {
         let options = args.options(&services);
-        return match detached(&engine, &project, &services, &options)? {
-            0 if !args.no_start => certificates::Scope::Host(&engine).wait_for(
-                &certificates::names(services.iter().map(|service| &service.spec)),
-                false,
-                options.wait_timeout,
-            ),
-            code => Ok(code),
-        };
+        return detached(&engine, &project, &services, &options);
     }
     in_foreground(&args, &engine, &project, &services)
 }
 
-/// Brings services up without showing their logs. The first signal cancels that, so that an
-/// unfinished update is undone. A second one ends the process.
+/// Brings services up without showing their logs. The first signal cancels that after the
+/// current step. A second one ends the process.
 pub(super) fn detached(
     engine: &Engine,
     project: &Project,
@@ -214,6 +203,14 @@ pub(super) fn detached(
 }
 
 impl UpArgs {
+    /// Whether it has an option for development or CI, which only a project has.
+    pub(super) fn needs_project(&self) -> bool {
+        self.watch
+            || self.abort_on_container_exit
+            || self.abort_on_container_failure
+            || self.exit_code_from.is_some()
+    }
+
     fn is_named(&self, service: &Service) -> bool {
         self.services.is_empty() || self.services.contains(&service.name)
     }
@@ -234,7 +231,6 @@ impl UpArgs {
             }
         });
         UpOptions {
-            reason: (!self.no_start).then(|| "up".to_owned()),
             no_start: self.no_start,
             recreate_networks: !self.no_start && !self.create.no_recreate,
             renew_anonymous_volumes: self.renew_anon_volumes,

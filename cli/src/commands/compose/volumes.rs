@@ -23,5 +23,5 @@ pub(super) fn list(
         volume.labels.get(labels::PROJECT) == Some(&opened.name)
             && (args.services.is_empty() || is_mounted)
     });
-    crate::commands::volume::ls::show(&opened.engine, &volumes, args.quiet, args.format.as_deref())
+    crate::commands::volume::ls::show(&volumes, args.quiet, args.format.as_deref())
 }

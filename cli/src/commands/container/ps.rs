@@ -1,17 +1,13 @@
 //! `minictl ps`: containers in rows.
 
-use std::collections::BTreeMap;
-
-use diagnosis::maintenance::Origin;
+use engine::Container;
 use engine::docker::filter::ContainerFilter;
-use engine::{Container, Engine, HttpSite};
 use jiff::Timestamp;
 
 use crate::arguments::container::information::PsArgs;
 use crate::commands::container::view;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
-use crate::maintenance_notes;
 use crate::output::format::listing;
 use crate::output::{filter, short_id};
 
@@ -61,9 +57,6 @@ pub(crate) fn list(args: PsArgs, invocation: &Invocation) -> Outcome {
         &view::COLUMNS
     };
     print(&listing(&rows, columns, format)?)?;
-    if format.is_none() {
-        note_maintenance(&engine, &containers)?;
-    }
 
     let is_task = |container: &Container| container.own_label(engine::TASK_LABEL).is_some();
     if format.is_none() && containers.iter().any(is_task) {
@@ -72,26 +65,6 @@ pub(crate) fn list(args: PsArgs, invocation: &Invocation) -> Outcome {
         );
     }
     Ok(0)
-}
-
-/// Prints a note for each service of these containers that is in maintenance.
-pub(crate) fn note_maintenance(engine: &Engine, containers: &[Container]) -> engine::Result<()> {
-    let sites: BTreeMap<&String, &HttpSite> = containers
-        .iter()
-        .filter_map(|container| container.record.spec.http.as_ref())
-        .map(|site| (&site.service, site))
-        .collect();
-
-    for (service, site) in sites {
-        if model::http::has_maintenance_page(&site.labels) {
-            maintenance_notes::note(service, Origin::Option);
-        } else if let Some((project, _)) = service.split_once('/')
-            && engine.sites().maintenance_page(service)?.is_some()
-        {
-            maintenance_notes::note(service, Origin::Command(project));
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

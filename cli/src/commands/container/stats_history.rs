@@ -73,7 +73,7 @@ pub(super) fn summarize(since: &str, args: &StatsArgs, invocation: &Invocation) 
     }
     if reply.frames().next().is_none() {
         return Err(Failure::new(
-            "nothing was recorded in that time; root's containers are recorded every 10 seconds while minid runs (`systemctl enable --now minid`), or while the host serves a site",
+            "nothing was recorded in that time; root's containers are recorded every 10 seconds while minid runs (`systemctl enable --now minid`)",
         ));
     }
     let mut rows = Vec::new();

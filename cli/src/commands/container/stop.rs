@@ -11,8 +11,8 @@ use crate::invocation::Invocation;
 pub(crate) fn stop(args: StopArgs, invocation: &Invocation) -> Outcome {
     at_once(invocation, "stop", &args.containers, |engine, name| {
         warn_of_task(engine, name);
-        let losses = engine.containers().stop(name, args.time)?;
-        warn_of_losses(engine, name, &losses);
+        let loss = engine.containers().stop(name, args.time)?;
+        warn_of_loss(engine, name, loss);
         Ok(true)
     })
 }
@@ -39,8 +39,8 @@ pub(super) fn warn_of_task(engine: &Engine, name: &str) {
 
 /// Reports what a stop has cut short, if the container has a compose file in which to change that.
 /// Other containers are stopped as silently as in Docker.
-pub(super) fn warn_of_losses(engine: &Engine, name: &str, losses: &[Loss]) {
-    for loss in losses {
+pub(super) fn warn_of_loss(engine: &Engine, name: &str, loss: Option<Loss>) {
+    if let Some(loss) = loss {
         let container = engine.containers().get(name);
         if container.is_ok_and(|container| container.own_label(project::labels::PROJECT).is_some())
         {

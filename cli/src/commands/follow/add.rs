@@ -12,16 +12,16 @@ use orchestrator::following::note_check;
 use project::Runner;
 
 use super::now::check_and_report;
-use super::scope::{cluster_store, host_store};
 use crate::arguments::follow::AddArgs;
-use crate::commands::system::timer::has_timer;
+use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
 pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
     let mut source = read_source(&args, invocation)?;
     let name = checked_name(args.name.clone().unwrap_or_else(|| source.default_name()))?;
-    let store = choose_store(&name, args.local, invocation)?;
+    refuse_project(&name, invocation)?;
+    let store = Store::new(single::ensure(invocation)?);
 
     let known = store.load()?.followers.remove(&name);
     if let Some(earlier) = known.as_ref().map(|known| Source::of(&known.spec)) {
@@ -37,7 +37,7 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
     if args.new_host_key {
         follower.known_hosts.clear();
     }
-    follower.spec = follower_spec(args, &source, &store)?;
+    follower.spec = follower_spec(args, &source)?;
     if follower.private_key.is_empty() {
         match follow::add_key(&mut follower, &name) {
             Err(Error::NotInstalled(..)) if !source.uses_ssh() => {}
@@ -45,7 +45,7 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
         }
     }
 
-    let refusal = try_repository(&mut follower, &source, &store)?;
+    let refusal = try_repository(&mut follower, &source)?;
     note_check(
         &mut follower.outage,
         refusal.as_deref(),
@@ -53,14 +53,6 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
     );
     save(&store, &name, &follower)?;
     print(&format!("{name} follows {source}\n"))?;
-    if matches!(store, Store::Host(_)) {
-        print("It is a project, so anybody who can push to that branch is root on this host.\n")?;
-    }
-    if matches!(store, Store::Host(_)) && !has_timer(invocation)? {
-        warn(
-            "new commits are only found if mini-jobs.timer is active, or something else runs `minictl system jobs --run` every minute",
-        );
-    }
 
     let key = &follower.public_key;
     if let Some(refusal) = refusal {
@@ -74,7 +66,7 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
     if !key.is_empty() {
         print(&format!("Its public key, for ssh and for SOPS: {key}\n"))?;
     }
-    check_and_report(&store, &name, false, invocation)
+    check_and_report(&store, &name, false)
 }
 
 /// Returns the source with its password, and warns of what others can read.
@@ -114,33 +106,24 @@ fn checked_name(name: String) -> Result<String, Failure> {
     compose::project_name(&request).map_err(|error| Failure::of(&error))
 }
 
-/// In a cluster, a new application is a stack. The authors of a project are root on its host, so
-/// there it takes `--local` to follow one.
-fn choose_store(name: &str, is_local: bool, invocation: &Invocation) -> Result<Store, Failure> {
-    if is_local || invocation.is_local() && !invocation.is_member() {
-        return host_store(invocation);
+/// A commit is deployed as a stack, which can't have the name of a project.
+fn refuse_project(name: &str, invocation: &Invocation) -> Result<(), Failure> {
+    if !invocation.is_local() {
+        return Ok(());
     }
 
-    if invocation.is_local() {
-        let engine = invocation.engine_without_heal()?;
-        let has_containers = !Runner::new(&engine, name, &|_| {}).containers()?.is_empty();
-        if has_containers || host_store(invocation)?.load()?.followers.contains_key(name) {
-            return Err(Failure::new(format!(
-                "{name} is a project of this host, so anybody who can push to its branch would be root here; accept that with --local, make a stack of it with `minictl compose adopt`, or choose another --name"
-            )));
-        }
+    let engine = invocation.engine_without_heal()?;
+    if !Runner::new(&engine, name, &|_| {}).containers()?.is_empty() {
+        return Err(Failure::new(format!(
+            "{name} is a project of this host, and only a stack can follow a branch; make one of it with `minictl compose adopt`, or choose another --name"
+        )));
     }
-    cluster_store(invocation)
+    Ok(())
 }
 
-fn follower_spec(args: AddArgs, source: &Source, store: &Store) -> Result<FollowerSpec, Failure> {
+fn follower_spec(args: AddArgs, source: &Source) -> Result<FollowerSpec, Failure> {
     if args.interval < Duration::from_secs(1) {
         return Err(Failure::new("--interval must be at least 1s"));
-    }
-    if matches!(store, Store::Host(_)) && !(args.allow.is_empty() && args.quota.is_empty()) {
-        return Err(Failure::new(
-            "--allow and --quota limit only a stack; a project may do everything on its host, so leave them out",
-        ));
     }
     orchestrator::keys::check_allowances(&args.allow).map_err(|error| Failure::of(&error))?;
 
@@ -159,15 +142,8 @@ fn follower_spec(args: AddArgs, source: &Source, store: &Store) -> Result<Follow
 
 /// Reads the branch once, and notes the key of an ssh server. If that has answered, but refuses the
 /// follower's key, this returns its words. Any other failure is an error.
-fn try_repository(
-    follower: &mut Follower,
-    source: &Source,
-    store: &Store,
-) -> Result<Option<String>, Failure> {
-    let trust = match store {
-        Store::Cluster(_) => Trust::for_stack()?,
-        Store::Host(_) => Trust::Full,
-    };
+fn try_repository(follower: &mut Follower, source: &Source) -> Result<Option<String>, Failure> {
+    let trust = Trust::for_stack()?;
 
     // It starts without host keys, so that a new one shows that the server has answered.
     let known_hosts = std::mem::take(&mut follower.known_hosts);
@@ -186,7 +162,7 @@ fn try_repository(
             if source.local_path().is_some() && trust == Trust::None =>
         {
             Err(Failure::new(format!(
-                "can't read {source}: {error}\nFor a stack, a repository on this host must be readable by all users."
+                "can't read {source}: {error}\nA repository on this host must be readable by all users."
             )))
         }
         Err(error @ Error::Program(..)) if !source.uses_ssh() && !source.has_password() => {

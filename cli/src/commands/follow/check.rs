@@ -1,11 +1,10 @@
 //! Checks a branch on this host, and deploys a new commit in a process of its own.
 //!
-//! For a stack, that process has nothing but a deploy key, which lasts for this one deployment.
+//! That process has nothing but a deploy key, which lasts for this one deployment.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -29,7 +28,8 @@ const KEY_LIFE: Duration = Duration::from_hours(2);
 /// What the process that deploys a commit reads from its standard input.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Job {
-    pub(crate) kind: Kind,
+    /// The quotas of its deploy key.
+    pub(crate) quotas: BTreeMap<String, u64>,
     /// The short ID of the commit.
     pub(crate) commit: String,
     /// The directory with its files.
@@ -46,41 +46,21 @@ pub(crate) struct Job {
     pub(crate) env_files: Vec<String>,
 }
 
-/// What a commit is deployed as.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum Kind {
-    Project,
-    /// A stack, whose key has these quotas.
-    Stack {
-        quotas: BTreeMap<String, u64>,
-    },
-}
-
-/// Checks the branch of an application. The output of a deployment also goes to `echo`.
-pub(crate) fn check(
-    store: &Store,
-    name: &str,
-    echo: &mut dyn Write,
-    invocation: &Invocation,
-) -> Result<(), Failure> {
+/// Checks the branch of an application.
+pub(crate) fn check(store: &Store, name: &str, invocation: &Invocation) -> Result<(), Failure> {
     // The files of a commit are the same whoever has started the check.
     umask(Mode::S_IWGRP | Mode::S_IWOTH);
     // When memory runs out, `git` must not be spared like the daemon.
     engine::reset_oom_score();
     let config = invocation.config()?;
-    let echo = RefCell::new(echo);
 
     let deploy = |commit: &Commit<'_>| {
         let mut command = Command::new(&config.minictl);
         command
             .args(options(invocation))
             .args(["internal", "deploy-commit"]);
-        let echo = &mut **echo.borrow_mut();
 
-        match store {
-            Store::Host(_) => deploy_project(command, name, commit, echo),
-            Store::Cluster(client) => deploy_stack(command, name, commit, client, echo),
-        }
+        deploy_stack(command, name, commit, store.client())
     };
     Ok(branch::check(
         store,
@@ -99,31 +79,11 @@ fn options(invocation: &Invocation) -> Vec<OsString> {
     options
 }
 
-fn deploy_project(
-    mut command: Command,
-    name: &str,
-    commit: &Commit<'_>,
-    echo: &mut dyn Write,
-) -> Result<Option<Ended>, Error> {
-    command
-        .env_remove("MINI_HOST")
-        .env("MINI_CONTEXT", "default");
-    // A service of systemd has no home directory, where `sops` would look for root's keys.
-    if std::env::var_os("HOME").is_none() {
-        command.env("HOME", "/root");
-    }
-    if let Some(key_file) = &commit.key_file {
-        command.env("SOPS_AGE_SSH_PRIVATE_KEY_FILE", key_file);
-    }
-    run(command, name, commit, Kind::Project, echo)
-}
-
 fn deploy_stack(
     mut command: Command,
     name: &str,
     commit: &Commit<'_>,
     client: &Client,
-    echo: &mut dyn Write,
 ) -> Result<Option<Ended>, Error> {
     // An interrupted deployment has left its key.
     revoke_key(client, name)?;
@@ -151,8 +111,7 @@ fn deploy_stack(
     command.env_clear().env("MINI_KEY", credential.encode());
     command.envs(std::env::vars_os().filter(|(name, _)| is_shared(&name.to_string_lossy())));
     command.env("HOME", "/nonexistent");
-    let quotas = commit.spec.quotas.clone();
-    let ended = run(command, name, commit, Kind::Stack { quotas }, echo)?;
+    let ended = run(command, name, commit)?;
 
     revoke_key(client, name)?;
     Ok(ended)
@@ -167,15 +126,9 @@ fn is_shared(name: &str) -> bool {
         || name.to_uppercase().ends_with("_PROXY")
 }
 
-fn run(
-    command: Command,
-    name: &str,
-    commit: &Commit<'_>,
-    kind: Kind,
-    echo: &mut dyn Write,
-) -> Result<Option<Ended>, Error> {
+fn run(command: Command, name: &str, commit: &Commit<'_>) -> Result<Option<Ended>, Error> {
     let job = Job {
-        kind,
+        quotas: commit.spec.quotas.clone(),
         commit: format!("{:.7}", commit.id),
         tree: commit.tree.clone(),
         directory: commit.spec.directory.clone(),
@@ -187,9 +140,8 @@ fn run(
     };
 
     let input = serde_json::to_vec(&job).map_err(io::Error::from)?;
-    // The managers carry a stack's deployment out. That of a project may be amid a migration.
-    let gives_way = |silence| matches!(job.kind, Kind::Stack { .. }) && commit.gives_way(silence);
-    Ok(follow::run_logged(command, &input, echo, &gives_way)?)
+    let gives_way = |silence| commit.gives_way(silence);
+    Ok(follow::run_logged(command, &input, &gives_way)?)
 }
 
 /// Removes the deploy key of an application's follower, if it has one now.

@@ -1,13 +1,14 @@
 //! `minictl follow logs`.
 
-use super::scope::store_of;
+use follow::Store;
+
 use crate::arguments::follow::LogsArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
 pub(super) fn logs(args: &LogsArgs, invocation: &Invocation) -> Outcome {
     let name = &args.name;
-    let follower = store_of(name, invocation)?.follower(name)?;
+    let follower = Store::new(invocation.client()?).follower(name)?;
     let Some(attempt) = follower.attempt else {
         return Err(format!("{name} has no commit yet; see `minictl follow ls`").into());
     };

@@ -4,11 +4,8 @@ use console::instant::age;
 use follow::{Source, Store};
 use model::following::Follower;
 use orchestrator::following::AUTOMATIC_UPDATE;
-use project::Runner;
 use serde_json::json;
-use spec::Timestamp;
 
-use super::scope::all_stores;
 use crate::arguments::follow::LsArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -27,19 +24,19 @@ const COLUMNS: Columns = Columns {
 };
 
 pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
+    let store = Store::new(invocation.client()?);
+
     let mut rows = Vec::new();
-    for store in all_stores(invocation)? {
-        for (name, follower) in store.load()?.followers {
-            let commit = follower.attempt.as_ref().map_or("-", |last| &last.version);
-            rows.push(json!({
-                "Name": name,
-                "Source": Source::of(&follower.spec).to_string(),
-                "Interval": spec::duration::rough(follower.spec.interval()),
-                "Commit": format!("{commit:.7}"),
-                "Status": status(&store, &name, &follower, invocation)?,
-                "PublicKey": follower.public_key,
-            }));
-        }
+    for (name, follower) in store.load()?.followers {
+        let commit = follower.attempt.as_ref().map_or("-", |last| &last.version);
+        rows.push(json!({
+            "Name": name,
+            "Source": Source::of(&follower.spec).to_string(),
+            "Interval": spec::duration::rough(follower.spec.interval()),
+            "Commit": format!("{commit:.7}"),
+            "Status": status(&store, &name, &follower)?,
+            "PublicKey": follower.public_key,
+        }));
     }
 
     print(&listing(&rows, &COLUMNS, args.format.as_deref())?)?;
@@ -47,12 +44,7 @@ pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
 }
 
 /// Says what has become of the last commit of a follower.
-pub(super) fn status(
-    store: &Store,
-    name: &str,
-    follower: &Follower,
-    invocation: &Invocation,
-) -> Result<String, Failure> {
+pub(super) fn status(store: &Store, name: &str, follower: &Follower) -> Result<String, Failure> {
     if follower.paused {
         return Ok("paused".to_owned());
     }
@@ -73,47 +65,20 @@ pub(super) fn status(
         return Ok(format!("failed {} ago: {error}", age(ended_at)));
     }
 
-    Ok(match newest_deployment(store, name, invocation)? {
+    let history = store
+        .client()
+        .find_stack(name)?
+        .unwrap_or_default()
+        .deployments;
+    Ok(match history.first() {
         None => "removed by hand, until the next commit".to_owned(),
         // A commit that changes no service has no deployment of its own.
-        Some(newest) if newest.time <= ended_at || newest.reason == AUTOMATIC_UPDATE => {
+        Some(newest) if newest.meta.created_at <= ended_at || newest.reason == AUTOMATIC_UPDATE => {
             format!("deployed {} ago", age(ended_at))
         }
-        Some(newest) if newest.is_rollback => {
+        Some(newest) if newest.rollback_to.is_some() => {
             "rolled back by hand, until the next commit".to_owned()
         }
         Some(_) => "replaced by hand, until the next commit".to_owned(),
     })
-}
-
-struct Newest {
-    time: Timestamp,
-    reason: String,
-    is_rollback: bool,
-}
-
-fn newest_deployment(
-    store: &Store,
-    name: &str,
-    invocation: &Invocation,
-) -> Result<Option<Newest>, Failure> {
-    match store {
-        Store::Cluster(client) => {
-            let history = client.find_stack(name)?.unwrap_or_default().deployments;
-            Ok(history.into_iter().next().map(|newest| Newest {
-                time: newest.meta.created_at,
-                reason: newest.reason,
-                is_rollback: newest.rollback_to.is_some(),
-            }))
-        }
-        Store::Host(_) => {
-            let engine = invocation.engine_without_heal()?;
-            let history = Runner::new(&engine, name, &|_| {}).history()?;
-            Ok(history.into_iter().next().map(|newest| Newest {
-                time: newest.time.into(),
-                reason: newest.reason,
-                is_rollback: newest.rollback_to.is_some(),
-            }))
-        }
-    }
 }

@@ -1,15 +1,13 @@
-//! `minictl follow ...`: one file per verb. `check`, `job` and `tags` are the work that
-//! runs with no person present.
+//! `minictl follow ...`: one file per verb. `check` and `tags` are the work that runs
+//! with no person present.
 
 mod add;
 pub(crate) mod check;
-pub(crate) mod job;
 mod logs;
 mod ls;
 mod now;
 mod pause;
 mod rm;
-pub(crate) mod scope;
 pub(crate) mod tags;
 
 use crate::arguments::follow::FollowCommand;

@@ -1,6 +1,5 @@
 //! `minictl follow now`.
 
-use std::io;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -8,9 +7,7 @@ use console::print_stderr;
 use follow::Store;
 use model::following::Follower;
 
-use super::check::check;
 use super::ls::status;
-use super::scope::store_of;
 use crate::arguments::follow::NowArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -18,17 +15,12 @@ use crate::invocation::Invocation;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) fn now(args: &NowArgs, invocation: &Invocation) -> Outcome {
-    let store = store_of(&args.name, invocation)?;
-    check_and_report(&store, &args.name, args.force, invocation)
+    let store = Store::new(invocation.client()?);
+    check_and_report(&store, &args.name, args.force)
 }
 
 /// Has a branch checked, and prints what has become of its newest commit.
-pub(super) fn check_and_report(
-    store: &Store,
-    name: &str,
-    force: bool,
-    invocation: &Invocation,
-) -> Outcome {
+pub(super) fn check_and_report(store: &Store, name: &str, force: bool) -> Outcome {
     let before = store.follower(name)?;
     refuse_paused(name, &before)?;
     let request = store.update_follower(name, |follower| {
@@ -37,13 +29,7 @@ pub(super) fn check_and_report(
         follower.requested
     })?;
 
-    let follower = match store {
-        Store::Host(_) => {
-            check(store, name, &mut io::stderr(), invocation)?;
-            store.follower(name)?
-        }
-        Store::Cluster(_) => wait_for_leader(store, name, request, &before)?,
-    };
+    let follower = wait_for_leader(store, name, request, &before)?;
 
     if let Some(outage) = &follower.outage {
         return Err(format!("can't read the repository of {name}: {}", outage.error).into());
@@ -62,7 +48,7 @@ pub(super) fn check_and_report(
         )));
     }
 
-    let status = status(store, name, &follower, invocation)?;
+    let status = status(store, name, &follower)?;
     print(&format!(
         "{name}: commit {:.7}: {status}\n",
         attempt.version

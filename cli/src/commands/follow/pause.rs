@@ -1,13 +1,13 @@
 //! `minictl follow pause` and `minictl follow resume`.
 
 use console::warn;
+use follow::Store;
 
-use super::scope::store_of;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
 pub(super) fn set_paused(name: &str, paused: bool, invocation: &Invocation) -> Outcome {
-    let attempt = store_of(name, invocation)?.update_follower(name, |follower| {
+    let attempt = Store::new(invocation.client()?).update_follower(name, |follower| {
         follower.paused = paused;
         follower.attempt.clone()
     })?;

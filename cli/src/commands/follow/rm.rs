@@ -3,22 +3,19 @@
 use follow::{Error, Store, Workspace};
 
 use super::check::revoke_key;
-use super::scope::store_of;
 use crate::arguments::follow::RmArgs;
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
 pub(super) fn remove(args: &RmArgs, invocation: &Invocation) -> Outcome {
     let name = &args.name;
-    let store = store_of(name, invocation)?;
+    let store = Store::new(invocation.client()?);
     store.update(|following| match following.followers.remove(name) {
         Some(_) => Ok(()),
         None => Err(Error::NotFollowed(name.clone())),
     })?;
 
-    if let Store::Cluster(client) = &store {
-        revoke_key(client, name)?;
-    }
+    revoke_key(store.client(), name)?;
     if invocation.is_local() {
         Workspace::of(&invocation.config()?, name).remove()?;
     }

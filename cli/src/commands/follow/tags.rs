@@ -6,17 +6,14 @@ use std::time::{Duration, SystemTime};
 
 use api::v1::{ListKeysRequest, ListServicesRequest, NewImage, UpdateImagesRequest};
 use client::{Client, Endpoint};
-use engine::{CredentialSource, Engine, PullOptions, Reference};
+use engine::{CredentialSource, PullOptions, Reference};
 use follow::Store;
 use follow::tags::{self, NotUpdated};
 use model::{Platform, STACK_LABEL};
 use orchestrator::author::author_among;
 use orchestrator::following::TaggedService;
-use project::Runner;
-use sys::lock::{self, Lock};
 use tonic::Code;
 
-use super::scope::{cluster_store, host_store};
 use crate::commands::stack::up::{WaitArgs, follow as follow_deployment};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
@@ -24,16 +21,12 @@ use crate::invocation::Invocation;
 /// How long the result of a stack's update is waited for, while other applications wait too.
 const WAIT_TIMEOUT: Duration = Duration::from_hours(1);
 
-/// Returns the services of a store that run a tag of a registry.
+/// Returns the services that run a tag of a registry.
 pub(crate) fn services(
     store: &Store,
     invocation: &Invocation,
 ) -> Result<Vec<TaggedService>, Failure> {
-    let Store::Cluster(client) = store else {
-        return Ok(project::tagged_services(
-            &invocation.engine_without_heal()?,
-        )?);
-    };
+    let client = store.client();
 
     let views = client
         .list_services(ListServicesRequest::default())?
@@ -61,59 +54,16 @@ pub(crate) fn services(
     Ok(tagged)
 }
 
-/// Checks the tags of this host's projects that are due.
-pub(crate) fn check_host(invocation: &Invocation) -> Outcome {
-    let store = host_store(invocation)?;
-    let engine = invocation.engine_without_heal()?;
-    // A second check would take a running update for an interrupted one.
-    let lock_file = lock::open(&engine.config().run_root.join("job-updates.lock"))?;
-    let _lock = Lock::wait(lock_file)?;
-
-    let all = services(&store, invocation)?;
-    let known = store.load()?.tags;
-    let now = SystemTime::now().into();
-    let options = invocation.registry_options()?;
-    let due: Vec<_> = all
-        .iter()
-        .filter(|service| service.is_due(known.get(&service.name), now))
-        .map(|service| (service, options.clone()))
-        .collect();
-
-    tags::check(&store, &all, &due, &|services| {
-        update_project(&engine, services)
-    })?;
-    Ok(0)
-}
-
-fn update_project(engine: &Engine, services: &[(&TaggedService, &str)]) -> Result<(), NotUpdated> {
-    let application = &services[0].0.application;
-    let prefix = format!("{application}/");
-    let names: Vec<&str> = services
-        .iter()
-        .filter_map(|(service, _)| service.name.strip_prefix(&prefix))
-        .collect();
-
-    let runner = Runner::new(engine, application, &crate::commands::compose::report);
-    let prepared = runner.prepare_update(&names);
-    let prepared = prepared.map_err(|error| NotUpdated::Postponed(sys::error::chain(&error)))?;
-    runner
-        .update_images(&prepared)
-        .map_err(|error| match error {
-            project::Error::Changed => NotUpdated::Postponed(error.to_string()),
-            _ => NotUpdated::Failed(sys::error::chain(&error)),
-        })
-}
-
 /// Checks the tags of the cluster's services that `minid` names on standard input, as one line of
 /// JSON with the registry login that each was deployed with.
-pub(crate) fn check_cluster(invocation: &Invocation) -> Outcome {
+pub(crate) fn check(invocation: &Invocation) -> Outcome {
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
     let logins: BTreeMap<String, Option<String>> =
         serde_json::from_str(&line).map_err(io::Error::from)?;
     super::check::end_with_daemon();
 
-    let store = cluster_store(invocation)?;
+    let store = Store::new(invocation.client()?);
     let all = services(&store, invocation)?;
 
     let mut due = Vec::new();
@@ -132,9 +82,8 @@ pub(crate) fn check_cluster(invocation: &Invocation) -> Outcome {
         }
     }
 
-    let client = invocation.client()?;
     tags::check(&store, &all, &due, &|services| {
-        update_stack(&client, services, &due)
+        update_stack(store.client(), services, &due)
     })?;
     Ok(0)
 }

@@ -1,28 +1,22 @@
-//! `minictl internal check-branch`.
+//! `minictl internal check-branch`: the `minid` of the leader runs it.
 
-use std::io;
+use follow::{Store, Workspace};
 
-use crate::commands::follow::{check, scope};
+use crate::commands::follow::check;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 /// Check a followed branch, and deploy a new commit
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The application is a stack. Only the minid of the leader should pass this
-    #[arg(long)]
-    cluster: bool,
     /// Name of the application
     name: String,
 }
 
 pub(super) fn check(args: &Args, invocation: &Invocation) -> Outcome {
-    let store = if args.cluster {
-        check::end_with_daemon();
-        scope::cluster_store(invocation)?
-    } else {
-        scope::host_store(invocation)?
-    };
-    check::check(&store, &args.name, &mut io::sink(), invocation)?;
+    check::end_with_daemon();
+    let store = Store::new(invocation.client()?);
+    Workspace::remove_unused(&invocation.config()?)?;
+    check::check(&store, &args.name, invocation)?;
     Ok(0)
 }

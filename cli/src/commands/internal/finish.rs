@@ -1,6 +1,6 @@
 //! `minictl internal finish`: runs beside a command that stops or restarts a container.
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::Outcome;
 use crate::invocation::Invocation;
 
 /// Finish an operation on a container if the command that has begun it dies
@@ -12,10 +12,6 @@ pub(crate) struct Args {
 
 pub(crate) fn finish(args: &Args, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine_without_heal()?;
-    engine
-        .containers()
-        .finish_operation(&args.name, |downtime| {
-            project::end_downtime(&engine, downtime).map_err(|error| Failure::of(&error))
-        })?;
+    engine.containers().finish_operation(&args.name)?;
     Ok(0)
 }

@@ -1,6 +1,7 @@
 //! What our own processes and the making of packages call, never a person.
 
 mod backup;
+mod check_alerts;
 mod check_branch;
 mod cleanup;
 mod debug;
@@ -12,12 +13,9 @@ mod forwarded;
 mod guard_pause;
 mod heal;
 mod health;
-pub(crate) mod inherit;
 mod managers;
 mod manual;
 mod resolver;
-mod retire;
-mod sites;
 mod tidy_networks;
 mod uplink;
 
@@ -30,6 +28,8 @@ use crate::invocation::Invocation;
 /// `minictl internal ...`
 #[derive(Debug, Subcommand)]
 pub(crate) enum InternalCommand {
+    /// Check the cluster once, and send the alerts that are due
+    CheckAlerts,
     CheckBranch(check_branch::Args),
     /// Check the tags of the cluster's services that are named on standard input
     CheckTags,
@@ -45,12 +45,9 @@ pub(crate) enum InternalCommand {
     GuardPause(guard_pause::Args),
     Resolver(resolver::Args),
     AnswerNames(resolver::ChildArgs),
-    Retire(retire::Args),
-    Sites(sites::Args),
     Firewall(firewall::Args),
     ForwardLog(forward_log::Args),
     Health(health::Args),
-    Inherit(inherit::Args),
     TidyNetworks(tidy_networks::Args),
     Uplink(uplink::Args),
     DialStdio(dial_stdio::Args),
@@ -64,8 +61,9 @@ pub(crate) enum InternalCommand {
 
 pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outcome {
     match command {
+        InternalCommand::CheckAlerts => check_alerts::check(invocation),
         InternalCommand::CheckBranch(args) => check_branch::check(&args, invocation),
-        InternalCommand::CheckTags => follow::tags::check_cluster(invocation),
+        InternalCommand::CheckTags => follow::tags::check(invocation),
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, invocation),
         InternalCommand::Debug(args) => debug::debug(args, invocation),
         InternalCommand::Backup(_) => backup::work(),
@@ -74,12 +72,9 @@ pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outc
         InternalCommand::Heal(args) => heal::heal(args, invocation),
         InternalCommand::Resolver(args) => resolver::resolver(args, invocation),
         InternalCommand::AnswerNames(args) => resolver::answer_names(&args),
-        InternalCommand::Retire(args) => retire::retire(&args, invocation),
-        InternalCommand::Sites(_) => sites::serve(invocation),
         InternalCommand::Firewall(args) => firewall::mend(args, invocation),
         InternalCommand::ForwardLog(args) => forward_log::forward(&args, invocation),
         InternalCommand::Health(args) => health::record(&args, invocation),
-        InternalCommand::Inherit(_) => inherit::inherit(invocation),
         InternalCommand::TidyNetworks(args) => tidy_networks::tidy(args, invocation),
         InternalCommand::Uplink(args) => uplink::uplink(args, invocation),
         InternalCommand::DialStdio(args) => dial_stdio::dial(&args, invocation),

@@ -17,7 +17,7 @@ use super::plan::{exit_code, text};
 use super::source::{DeployArgs, deploy};
 use super::{failure_log, requests};
 use crate::arguments::reach::Reach;
-use crate::commands::certificate::scope::{self, Scope};
+use crate::commands::certificate::wait as certificates;
 use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -112,7 +112,7 @@ pub(crate) fn deploy_and_wait(
     let name = spec.name.clone();
     let is_started = spec.start() != StartMode::Nothing;
     let is_watched = !wait.detach && is_started && spec.services.iter().any(Site::is_served);
-    let hosts = scope::names(&spec.services);
+    let hosts = certificates::names(&spec.services);
     let services: Vec<String> = spec
         .services
         .iter()
@@ -131,7 +131,7 @@ pub(crate) fn deploy_and_wait(
     }
     let limit = wait.wait_timeout;
     let time_left = limit.map(|limit| limit.saturating_sub(began.elapsed()));
-    Scope::Cluster(client).wait_for(&hosts, false, time_left)
+    certificates::wait_for(client, &hosts, false, time_left)
 }
 
 /// Waits for the result of a deployment and prints it, with the requests that have failed since

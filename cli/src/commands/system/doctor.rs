@@ -1,6 +1,7 @@
 //! `minictl system doctor`: prints the lists of problems of this host and its cluster.
 
 use checkup::Daemon;
+use client::Client;
 use client::acknowledged::Acknowledgements;
 use diagnosis::{Kind, Problem, Subject};
 use serde_json::{Value, json};
@@ -46,12 +47,7 @@ pub(crate) fn doctor(args: &DoctorArgs, invocation: &Invocation) -> Outcome {
 
 fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
     let (mut list, daemon) = if invocation.is_local() {
-        let mut host = problems::of_host(invocation)?;
-        if let Ok(engine) = &host.engine {
-            mark_acknowledged(&mut host.problems, || {
-                Ok(alerts::Files::new(checkup::alert_files(engine.config())).acknowledged()?)
-            });
-        }
+        let host = problems::of_host(invocation)?;
         (host.problems, host.daemon)
     } else {
         let client = invocation.client()?;
@@ -64,10 +60,11 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
         let client = invocation.client()?;
         match problems::of_cluster(&client, true) {
             Ok(mut of_cluster) => {
-                mark_acknowledged(&mut of_cluster, || {
-                    Ok(Acknowledgements::of_cluster(&client)?)
-                });
+                if invocation.is_local() {
+                    leave_out_own_containers(&mut of_cluster, &client)?;
+                }
                 list.extend(of_cluster);
+                mark_acknowledged(&mut list, &client);
             }
             Err(failure) => list.push(Problem::new(
                 Subject::Cluster,
@@ -79,17 +76,24 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
     Ok((list, daemon))
 }
 
+/// Removes what this node has reported of its containers. The host's own list is more recent.
+fn leave_out_own_containers(list: &mut Vec<Problem>, client: &Client) -> Result<(), Failure> {
+    let is_of_container = |problem: &Problem| matches!(problem.subject, Subject::Container(_));
+    if list.iter().any(is_of_container) {
+        let node_id = client.host()?.node_id;
+        list.retain(|problem| !(is_of_container(problem) && problem.concerns(&node_id)));
+    }
+    Ok(())
+}
+
 /// Adds to the cause of each acknowledged problem for how long it still is.
-fn mark_acknowledged(
-    list: &mut [Problem],
-    load: impl FnOnce() -> Result<Acknowledgements, Failure>,
-) {
+fn mark_acknowledged(list: &mut [Problem], client: &Client) {
     if !list.iter().any(Problem::needs_action) {
         return;
     }
-    let acknowledged = match load() {
+    let acknowledged = match Acknowledgements::of_cluster(client) {
         Ok(acknowledged) => acknowledged,
-        Err(failure) => return console::warn(failure.message()),
+        Err(error) => return console::warn(Failure::from(error).message()),
     };
 
     let now = spec::Timestamp::from(jiff::Timestamp::now());
@@ -106,7 +110,7 @@ fn is_of_general_interest(notice: &Problem) -> bool {
     notice.subject.id().is_none()
         || matches!(
             notice.kind,
-            Kind::RolledBack | Kind::Outdated | Kind::Incident | Kind::Starting
+            Kind::RolledBack | Kind::Outdated | Kind::Incident | Kind::Starting | Kind::Maintenance
         )
 }
 

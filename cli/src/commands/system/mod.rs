@@ -10,7 +10,6 @@ pub(crate) mod prune;
 mod shutdown;
 pub(crate) mod start_containers;
 pub(crate) mod stop_containers;
-pub(crate) mod timer;
 pub(crate) mod version;
 
 use crate::arguments::system::SystemCommand;

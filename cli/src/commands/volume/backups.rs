@@ -1,7 +1,7 @@
 //! `minictl volume backups`.
 
 use client::Client;
-use console::instant::{last_verified, last_verified_in};
+use console::instant::last_verified;
 use console::warn;
 use model::OperationKind;
 use spec::Timestamp;
@@ -61,6 +61,6 @@ fn on_host(args: &BackupsArgs, invocation: &Invocation) -> Result<Listed, Failur
         backups: report.backups,
         warnings: report.warnings,
         owner_id: protected.owner_id.clone(),
-        last_verified: last_verified_in(&protected.history),
+        last_verified: None,
     })
 }

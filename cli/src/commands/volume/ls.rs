@@ -1,12 +1,11 @@
 //! `minictl volume ls`.
 
 use api::v1::{ListVolumesRequest, VolumeSummary};
-use console::instant::{age, last_verified, last_verified_in, time};
+use console::instant::{age, last_verified, time};
 use console::order::natural;
 use console::warn;
 use engine::docker::volume::{FILTERS, labels, matching};
 use engine::{Engine, Volume};
-use safeguards::backup::History;
 use serde_json::{Value, json};
 use spec::Timestamp;
 use spec::units::decimal;
@@ -26,16 +25,8 @@ const COLUMNS: Columns = Columns {
         ("Labels", "LABELS"),
         ("Mountpoint", "MOUNTPOINT"),
         ("Scope", "SCOPE"),
-        ("Backup", "LAST BACKUP"),
-        ("Verified", "LAST VERIFIED"),
     ],
     shown: &["Driver", "Name"],
-};
-
-/// Docker's table, with two more columns.
-const WITH_BACKUPS: Columns = Columns {
-    shown: &["Driver", "Name", "Backup", "Verified"],
-    ..COLUMNS
 };
 
 const IN_CLUSTER: Columns = Columns {
@@ -71,16 +62,11 @@ pub(crate) fn list(args: LsArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     let volumes = matching(&engine, &filters)?;
     report_problems(&engine)?;
-    show(&engine, &volumes, args.quiet, args.format.as_deref())
+    show(&volumes, args.quiet, args.format.as_deref())
 }
 
 /// Prints volumes of this host.
-pub(crate) fn show(
-    engine: &Engine,
-    volumes: &[Volume],
-    quiet: bool,
-    format: Option<&str>,
-) -> Outcome {
+pub(crate) fn show(volumes: &[Volume], quiet: bool, format: Option<&str>) -> Outcome {
     let mut volumes = Vec::from_iter(volumes);
     volumes.sort_by_cached_key(|volume| natural(&volume.name));
     if quiet && format.is_none() {
@@ -92,44 +78,24 @@ pub(crate) fn show(
         )?;
         return Ok(0);
     }
-    // A schedule that can't be read is among the problems.
-    let history = |volume| Some(engine.backups().scheduled(volume).ok()??.history);
-    let histories: Vec<Option<History>> = volumes.iter().copied().map(history).collect();
-    let columns = if histories.iter().any(Option::is_some) {
-        &WITH_BACKUPS
-    } else {
-        &COLUMNS
-    };
-    let rows: Vec<Value> = volumes.into_iter().zip(histories).map(row).collect();
-    print(&listing(&rows, columns, format)?)?;
+    let rows: Vec<Value> = volumes.into_iter().map(row).collect();
+    print(&listing(&rows, &COLUMNS, format)?)?;
     Ok(0)
 }
 
-fn row((volume, history): (&Volume, Option<History>)) -> Value {
-    let backup = history.as_ref().map(|history| match history.last_good {
-        None => "none yet".to_owned(),
-        Some(taken_at) => format!("{} ago", age(taken_at)),
-    });
-    let verified = history.as_ref().and_then(last_verified_in);
+fn row(volume: &Volume) -> Value {
     json!({
         "Driver": "local",
         "Name": volume.name,
         "Labels": joined(&labels(volume)),
         "Mountpoint": volume.path,
         "Scope": "local",
-        "Backup": backup.as_deref().unwrap_or("-"),
-        "Verified": verified.as_deref().unwrap_or("-"),
     })
 }
 
 fn report_problems(engine: &Engine) -> Result<(), Failure> {
     for error in engine.volumes().damaged()? {
         Failure::from(error).report();
-    }
-    for volume in engine.volumes().list()? {
-        for problem in engine.backups().problems(&volume) {
-            warn(&problem.to_string());
-        }
     }
     Ok(())
 }

@@ -121,24 +121,24 @@ impl RepositoryArgs {
         }))
     }
 
-    /// Returns a volume of this host with its backups. With `--repo`, it need not exist.
+    /// Returns a volume of this host with its backups in `--repo`. It need not exist.
     pub(super) fn one(
         &self,
         engine: &Engine,
         name: &str,
         caller: &Caller,
     ) -> Result<BackupTarget, Failure> {
-        let given = self.given(caller)?;
-        let volume = match given {
-            Some(_) => existing_or_new(engine, name)?,
-            None => engine.volumes().get(name)?,
+        let Some(destination) = self.given(caller)? else {
+            return Err(Failure::new(format!(
+                "only a stack follows `x-backup`; for the backups of volume {name} of this host, use --repo and --secret-file; for a stack, run this on a manager"
+            )));
         };
-        engine.backups().protected(volume, given)?.ok_or_else(|| Failure::new(format!(
-            "this host has no backups of volume {name}; add `x-backup` to it in the compose file, or use --repo; for a stack, run this on a manager"
-        )))
+        Ok(engine
+            .backups()
+            .by_hand(existing_or_new(engine, name)?, destination)?)
     }
 
-    /// Returns the same, and then the other volumes of its containers that have backups.
+    /// Returns the same, and then the other volumes of its containers.
     pub(super) fn group(
         &self,
         engine: &Engine,
@@ -152,7 +152,11 @@ impl RepositoryArgs {
         };
         // Nobody could find the backups of a volume with a random name again.
         for other in others.into_iter().filter(|other| !other.is_anonymous()) {
-            group.extend(engine.backups().protected(other, self.given(caller)?)?);
+            group.push(
+                engine
+                    .backups()
+                    .by_hand(other, group[0].destination.clone())?,
+            );
         }
         Ok(group)
     }

@@ -74,17 +74,23 @@ fn name_later_jobs(
     taken_at: spec::Timestamp,
 ) -> Result<(), Failure> {
     let containers = engine.containers().list(true)?;
-    let undone = engine.copies().undone_jobs(volume, &containers)?;
+    let projects: Vec<&str> = containers
+        .iter()
+        .filter(|container| volume.is_written_by(&container.record))
+        .filter_map(|writer| writer.own_label(labels::PROJECT))
+        .collect();
 
-    for container in volume.project_replicas(&containers) {
+    for container in &containers {
+        let is_replica = projects.contains(&labels::get(container, labels::PROJECT))
+            && !labels::is_one_off(container);
         let state = &container.state;
         let has_completed = state.exit_code == Some(0) && !state.stopped_by_host;
         let name = labels::service(container);
-        if undone.contains(&container) {
-            warn(&format!(
-                "job {name} has to run again; `minictl up -d` and `minictl compose start` do that"
-            ));
-        } else if has_completed && !state.stopped && state.finished_at > Some(taken_at.into()) {
+        if is_replica
+            && has_completed
+            && !state.stopped
+            && state.finished_at > Some(taken_at.into())
+        {
             warn(&format!(
                 "the data lacks the last run of job {name}; `minictl compose start {name}` repeats it"
             ));

@@ -60,9 +60,8 @@ pub(super) fn describe(
     }
 
     let mut deployments = Vec::new();
-    for application in &applications {
-        deployments.extend(of_project(application, invocation)?);
-        if let Recorded::Cluster(client) = &recorded {
+    if let Recorded::Cluster(client) = &recorded {
+        for application in &applications {
             deployments.extend(of_stack(application, client)?);
         }
     }
@@ -78,34 +77,11 @@ pub(super) fn describe(
     })
 }
 
-/// Returns the deployments of this host's project with that name, if there is one.
-fn of_project(name: &str, invocation: &Invocation) -> Result<Vec<Deployment>, Failure> {
-    if !invocation.is_local() {
-        return Ok(Vec::new());
-    }
-
-    let engine = invocation.engine_without_heal()?;
-    let history = project::Runner::new(&engine, name, &|_| {}).history()?;
-    let deployments = history.into_iter().map(|known| Deployment {
-        application: name.to_owned(),
-        is_of_stack: false,
-        number: known.number,
-        time: known.began.unwrap_or(known.time),
-        ended: Some(known.time),
-        reason: known.reason,
-        commit: known.project.commit,
-        changes: known.changes,
-        failure: known.error.map(|why| format!("failed: {why}")),
-    });
-    Ok(deployments.collect())
-}
-
 /// Returns the deployments of the stack with that name, if there is one.
 fn of_stack(name: &str, client: &Client) -> Result<Vec<Deployment>, Failure> {
     let history = client.find_stack(name)?.unwrap_or_default().deployments;
     let deployments = history.into_iter().map(|known| Deployment {
         application: name.to_owned(),
-        is_of_stack: true,
         number: known.number,
         time: known.meta.created_at.into(),
         ended: (known.outcome() == DeploymentOutcome::Succeeded)

@@ -1,6 +1,5 @@
 //! The processes that deploy a commit of a followed branch.
 
-mod project;
 pub(super) mod reader;
 mod stack;
 
@@ -11,7 +10,7 @@ use compose::Request;
 use remote::{Caller, compose_files};
 use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process};
 
-use crate::commands::follow::check::{Job, Kind};
+use crate::commands::follow::check::Job;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Global;
 
@@ -22,10 +21,7 @@ pub(super) fn deploy(global: Global) -> Outcome {
     let job: Job = serde_json::from_reader(io::stdin()).map_err(io::Error::from)?;
     become_background_work()?;
 
-    match &job.kind {
-        Kind::Project => project::deploy(&job, global),
-        Kind::Stack { quotas } => stack::deploy(&job, quotas, global),
-    }
+    stack::deploy(&job, global)
 }
 
 /// Ends with the check that has started it, and has none of the daemon's protections.

@@ -18,8 +18,8 @@ use client::Client;
 use engine::{ErrorKind, NetworkSpec};
 use model::key::Resource;
 use model::{BuildSpec, StackSpec};
+use remote::Caller;
 use remote::reader::Reader;
-use remote::{Caller, Checkout};
 use spec::limit::{Cpus, PidsLimit};
 use spec::resources::Resources;
 use spec::size::ByteSize;
@@ -42,7 +42,7 @@ const MIN_STEP_NANO_CPUS: u64 = 10_000_000;
 const OWN_MEMORY: u64 = 1 << 30;
 const OWN_MEMORY_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) fn deploy(job: &Job, quotas: &BTreeMap<String, u64>, global: Global) -> Outcome {
+pub(super) fn deploy(job: &Job, global: Global) -> Outcome {
     let half_of_host = follow::sandbox::host_memory().map_err(io::Error::other)? / 2;
     limit_own_memory(OWN_MEMORY.min(half_of_host))?;
 
@@ -71,7 +71,7 @@ pub(super) fn deploy(job: &Job, quotas: &BTreeMap<String, u64>, global: Global) 
 
     let authors = Authors {
         stack: job.name.clone(),
-        limits: step_limits(quotas, half_of_host),
+        limits: step_limits(&job.quotas, half_of_host),
         client: Mutex::new(client),
     };
     invocation.caller = reader.into_caller(job.commit.clone(), Arc::new(authors));
@@ -97,7 +97,8 @@ impl ReaderProcess {
         let child = Command::new(std::env::current_exe()?)
             .args(["internal", "read-commit"])
             .env_clear()
-            .envs([Checkout::WORKING_DIRECTORY])
+            // Compose files often mount `${PWD}/x`. With this, it is a file of the commit.
+            .env("PWD", ".")
             .stdin(OwnedFd::from(theirs))
             .stdout(Stdio::null())
             .spawn()?;

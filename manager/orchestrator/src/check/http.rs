@@ -52,26 +52,7 @@ pub(super) fn check(
     if let Some(why) = Site::obstacle(&sites) {
         return Err(ValidationError::UnservableSite(why));
     }
-    conflicts_with_projects(view, &sites)?;
     conflicts(view, spec, &sites, warnings)
-}
-
-/// The ingress of a node also serves the projects of that node.
-fn conflicts_with_projects(view: &View, sites: &[Site]) -> Result<(), ValidationError> {
-    let nodes = view.nodes().iter();
-    for node in nodes.filter(|node| node.status.gets_traffic()) {
-        let reported = node.storage.iter();
-        for other in reported.flat_map(|storage| &storage.project_sites) {
-            if let Some(conflict) = Site::conflict(sites, &other.sites()) {
-                let service = &other.service;
-                let node = &node.description.hostname;
-                return Err(ValidationError::SiteConflict {
-                    conflict: format!("service `{service}` of a project on {node} {conflict}"),
-                });
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Within a stack, one service may hand a route to another, or lend it a certificate.

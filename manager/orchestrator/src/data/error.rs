@@ -28,10 +28,6 @@ pub(crate) enum DataError {
         path: String,
     },
     #[error(
-        "it has data in {data}, and would get a new copy of {path} instead; write the source that you want in the compose file"
-    )]
-    HidesData { data: String, path: String },
-    #[error(
         "{path} would become a new volume, and the data of {old_path} in volume `{volume}` would not be mounted; if they are the same, go on writing {old_path}, or mount both for one deployment and copy the data with `minictl compose exec`; if that belongs to another profile, enable it too; if you no longer need its data, first deploy without {path}, and run `minictl volume rm --node {node} {volume}`"
     )]
     UnmountedData {

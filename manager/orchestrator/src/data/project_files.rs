@@ -75,9 +75,6 @@ pub(super) fn check(view: &View, spec: &ServiceSpec) -> Result<(), DataError> {
                 path: files.path.clone(),
             });
         }
-        if holders(view, &mount.source).is_empty() {
-            check_uploads(view, spec, files)?;
-        }
     }
     Ok(())
 }
@@ -133,21 +130,4 @@ pub(crate) fn check_renamed(
 fn is_hidden_by(old: &MountSpec, new: &MountSpec) -> bool {
     let was_path = old.kind() == MountKind::Bind || old.files.is_some();
     was_path && !old.read_only && old.target == new.target && old.source != new.source
-}
-
-/// Refuses a new volume if a project with the name of the stack has left data on a node.
-fn check_uploads(view: &View, spec: &ServiceSpec, files: &ProjectFiles) -> Result<(), DataError> {
-    let Some(stack) = spec.labels.get(STACK_LABEL) else {
-        return Ok(());
-    };
-    for node in view.nodes().iter() {
-        let storage = node.storage.as_ref();
-        if let Some(directory) = storage.and_then(|storage| storage.uploaded_data.get(stack)) {
-            return Err(DataError::HidesData {
-                data: format!("{directory} on {}", node.description.hostname),
-                path: files.path.clone(),
-            });
-        }
-    }
-    Ok(())
 }

@@ -1,5 +1,5 @@
 //! The rules of deployments that nobody starts by hand: of the commits of a branch, and of the
-//! images of a tag. Stacks and the projects of one host both follow them.
+//! images of a tag.
 //!
 //! What a branch or a tag refers to is compared with the last *attempt*, never with what runs. So a
 //! version that has failed is not tried again, and a rollback stays until the next version.
@@ -16,7 +16,7 @@ use model::pinning::{repository, tagged};
 use model::{Service, ServiceSpec};
 use spec::Timestamp;
 
-pub use problems::{author_problem, branch_problems, tag_problems, timer_problem};
+pub use problems::{author_problem, branch_problems, tag_problems};
 
 /// The reason that the history shows for the deployment of a tag's newer image.
 pub const AUTOMATIC_UPDATE: &str = "automatic update";
@@ -94,9 +94,9 @@ pub fn next_branch_check(
 /// A service that runs one version of a tag of a registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaggedService {
-    /// Its name; `PROJECT/SERVICE` for a project.
+    /// Its name.
     pub name: String,
-    /// The name of its stack or project; empty if it has none.
+    /// The name of its stack; empty if it has none.
     pub application: String,
     /// The name of its image, with the tag.
     pub image: String,

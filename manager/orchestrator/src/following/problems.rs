@@ -12,29 +12,8 @@ use crate::author::AuthorGone;
 const TOLERATED_CHECKS: u32 = 10;
 /// After this time, a registry that can't be asked is a problem.
 const TOLERATED_REGISTRY_OUTAGE: Duration = Duration::from_hours(1);
-/// A host's check may be so late: the timer only fires every minute, and a deployment holds it up.
-const TOLERATED_DELAY: Duration = Duration::from_mins(5);
-const TOLERATED_DEPLOYMENT: Duration = Duration::from_mins(70);
 
-/// Returns a problem if nothing has started the checks of a host's branch for the time `unchecked`.
-pub fn timer_problem(name: &str, follower: &Follower, unchecked: Duration) -> Option<Problem> {
-    let delay = match &follower.attempt {
-        Some(attempt) if attempt.ended_at.is_none() => TOLERATED_DEPLOYMENT,
-        _ => TOLERATED_DELAY,
-    };
-    if follower.paused || unchecked < follower.spec.interval().saturating_add(delay) {
-        return None;
-    }
-
-    let cause = format!(
-        "the branch of {name} has not been checked for {}",
-        spec::duration::rough(unchecked)
-    );
-    let advice = "start the timer with `systemctl enable --now mini-jobs.timer`, or run `minictl system jobs --run` every minute";
-    Some(Problem::new(Subject::Host, Kind::Follow, cause).with_advice(Advice::text(advice)))
-}
-
-/// Returns the problems of the follower of an application. `subject` is its host or its cluster.
+/// Returns the problems of the follower of an application. `subject` is its cluster.
 pub fn branch_problems(
     name: &str,
     follower: &Follower,

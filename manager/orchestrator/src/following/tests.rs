@@ -162,26 +162,3 @@ fn a_moved_tag_is_a_notice_and_its_failed_update_a_problem() {
         assert_eq!(kinds, expected, "{problems:?}");
     }
 }
-
-#[test]
-fn a_branch_that_nothing_checks_is_a_problem() {
-    for (has_ended, paused, minutes, expected) in [
-        (true, false, 4, false),
-        (true, false, 10, true),
-        (true, true, 10, false),
-        (false, false, 60, false),
-        (false, false, 90, true),
-    ] {
-        let follower = Follower {
-            attempt: Some(attempt(1, has_ended, None)),
-            paused,
-            ..follower()
-        };
-        let problem = timer_problem("shop", &follower, Duration::from_mins(minutes));
-        assert_eq!(
-            problem.is_some(),
-            expected,
-            "{has_ended} {paused} {minutes}"
-        );
-    }
-}

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use model::http::Site;
 use model::image::CLUSTER_PREFIX;
-use model::{MountKind, NodeStorage, ProjectSite, STACK_LABEL, ServiceSpec, is_named_after};
+use model::{MountKind, NodeStorage, STACK_LABEL, ServiceSpec, is_named_after};
 use store::View;
 
 pub(super) type Labels = BTreeMap<String, String>;
@@ -187,10 +187,8 @@ impl<'a> Owner<'a> {
 
     /// Whether a service outside the stack serves this host name too; `*` is for any name.
     pub(super) fn shares_host(&self, host: &str) -> bool {
-        let of_projects = self.hosts().flat_map(|storage| &storage.project_sites);
         self.others()
             .flat_map(Site::served)
-            .chain(of_projects.flat_map(ProjectSite::sites))
             .any(|site| host.starts_with('*') || site.rules.names().any(|name| name == host))
     }
 

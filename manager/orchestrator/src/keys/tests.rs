@@ -104,7 +104,7 @@ fn cluster() -> View {
     let deploy_keys = vec![DeployKey { name: "ci".into(), ..key("shop", "") }];
     let mut changes = vec![Change::create(Cluster { id: "c".into(), deploy_keys, ..Default::default() })];
     for (stack, settings) in [
-        ("shop", "name=shop_api image=example.org/api auth port=81 http=80 host=shop.org,both.org,us.org privileged"),
+        ("shop", "name=shop_api image=example.org/api auth port=81 http=80 host=shop.org,both.org privileged"),
         ("blog", "name=shop_theirs image=acme/private:1 auth volume=shop_planned http=80 host=both.org"),
         ("shop-test", "image=cluster.local/shop-shared:1"),
         ("a_b", ""),
@@ -126,8 +126,7 @@ fn cluster() -> View {
         changes.push(Change::create(Volume { id: name.clone(), name, ..Default::default() }));
     }
     changes.push(Change::create(ClusterImage { id: "cluster.local/bank-web:1@sha256:00".into(), ..Default::default() }));
-    let site = ProjectSite { ports: vec![80], labels: [("mini.http.host".into(), "us.org".into())].into(), ..Default::default() };
-    let storage = NodeStorage { local: vec!["shop_fresh".into()], projects: vec!["shop_us".into()], project_sites: vec![site], ..Default::default() };
+    let storage = NodeStorage { local: vec!["shop_fresh".into()], projects: vec!["shop_us".into()], ..Default::default() };
     changes.push(Change::create(Node { id: "n".into(), storage: Some(storage), ..Default::default() }));
     let mut view = View::default();
     assert_eq!(view.apply(Transaction { changes, ..Default::default() }).reply.refusal, None);
@@ -338,7 +337,7 @@ fn a_new_key_gets_the_ports_and_host_names_that_only_its_stack_has() {
     assert_eq!(key.allowances, ["host=shop.org", "port=81"]);
     assert_eq!(
         missing_now(&view, &key),
-        ["host=both.org", "host=us.org", "option=privileged"]
+        ["host=both.org", "option=privileged"]
     );
 }
 

@@ -1,8 +1,7 @@
-//! The rules that tie a release to its data. Stacks and the projects of one host both follow them.
+//! The rules that tie a release to its data.
 //!
-//! - Before a release that [`needs_snapshot`], the volumes of a stack are copied, and those of a
-//!   project that are [`directly_affected`]. A rollback takes no snapshot, so that a full disk
-//!   can't hold it up.
+//! - Before a release that [`needs_snapshot`], the volumes of a stack are copied. A rollback takes
+//!   no snapshot, so that a full disk can't hold it up.
 //! - Each earlier deployment remembers the first snapshot of a volume that was taken after it
 //!   ([`note_snapshot`]). So neither a retry nor a later release changes what it returns to.
 //! - A rollback runs no job that [`is_awaited`], and returns data only if a person asks for that.

@@ -398,8 +398,7 @@ fn conclude(
     changes
 }
 
-/// Returns the operation that removes an expired snapshot. A host looks after those of its own
-/// projects, because only it has their records.
+/// Returns the operation that removes an expired snapshot of a volume that a service uses.
 fn next_removal(view: &View, now: Timestamp, timers: &mut Plan) -> Option<VolumeOperation> {
     for volume in view.volumes().iter() {
         let mut snapshots = volume

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::v1::{CertificatesReply, CertificatesRequest, HostCertificates};
+use api::v1::{CertificatesReply, CertificatesRequest};
 use model::{CertificateSummary, HttpRules, STACK_LABEL, SecretSpec, ServiceSpec, http};
 use spec::Timestamp;
 use store::{Change, View};
@@ -17,17 +17,10 @@ pub(super) async fn manage(
     request_id: &str,
     request: CertificatesRequest,
 ) -> Result<CertificatesReply, Status> {
-    if request.inherit.is_some() && (request.settings.is_some() || !request.renew.is_empty()) {
-        return Err(Status::invalid_argument(
-            "a request that brings certificates can't change anything else",
-        ));
-    }
     let invalid = |error: acme::Error| Status::invalid_argument(error.to_string());
     let build = |view: &View| {
         let mut changes = Vec::new();
-        if let Some(of_host) = &request.inherit {
-            changes = inherit(view, of_host)?;
-        } else if let Some(settings) = request.settings.clone() {
+        if let Some(settings) = request.settings.clone() {
             let mut cluster = cluster(view)?;
             acme::settings::update(cluster.issuer.get_or_insert_default(), settings)
                 .map_err(invalid)?;
@@ -55,26 +48,6 @@ pub(super) async fn manage(
         settings: Some(acme::settings::shown(&issuer.settings)),
         root_pem: issuer.root.unwrap_or_default().certificate_pem,
     })
-}
-
-/// Returns the changes that take over what a host has obtained for its projects.
-fn inherit(view: &View, of_host: &HostCertificates) -> Result<Vec<Change>, Status> {
-    let state = state(view);
-    let offered = of_host.issuer.clone().unwrap_or_default();
-    let inherited = state.inherit(&offered, &of_host.certificates);
-    let mut changes = Vec::new();
-    if inherited.issuer != state.issuer {
-        let mut cluster = cluster(view)?;
-        cluster.issuer = Some(inherited.issuer.into());
-        changes.push(Change::update(cluster));
-    }
-    for certificate in inherited.certificates {
-        changes.push(match view.certificates().get(&certificate.id) {
-            Some(_) => Change::update(certificate),
-            None => Change::create(certificate),
-        });
-    }
-    Ok(changes)
 }
 
 /// The automatic certificates, and those from secrets.

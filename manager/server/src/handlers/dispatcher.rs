@@ -429,7 +429,7 @@ impl Dispatcher {
 }
 
 /// Returns whether the reports of a node count. They scale services, roll updates back, and reserve
-/// the names of projects and sites.
+/// the names of projects.
 fn is_approved(view: &View, node_id: &str) -> bool {
     view.nodes().get(node_id).is_some_and(|node| !node.pending)
 }

@@ -7,7 +7,7 @@ use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use api::v1::ImageDownload;
-use diagnosis::{Advice, Kind, Problem};
+use diagnosis::{Advice, Kind, Object, Problem, Subject};
 use model::{Availability, Node, NodeState, Service};
 use orchestrator::status::{self, ServiceStatus};
 use orchestrator::{allocator, data, images, volumes};
@@ -32,6 +32,8 @@ const REPORT_DELAY: Duration = Duration::from_millis(60);
 #[derive(Default)]
 pub(super) struct Problems {
     of_nodes: Vec<OfNode>,
+    /// The problems of containers that are no tasks. Each affects its node.
+    of_containers: Vec<Problem>,
     /// The problems of each service's certificate and volumes, by service ID.
     of_services: BTreeMap<String, Vec<Problem>>,
     /// The version up to which all nodes that answer have reported their problems.
@@ -105,6 +107,7 @@ impl Problems {
         });
         Problems {
             of_nodes,
+            of_containers: of_containers(view, manager),
             of_services: of_services.collect(),
             reported_up_to,
             downloads,
@@ -114,6 +117,7 @@ impl Problems {
     /// Whether both name the same problems.
     pub(super) fn is_same(&self, other: &Problems) -> bool {
         self.of_nodes == other.of_nodes
+            && self.of_containers == other.of_containers
             && self.of_services == other.of_services
             && self.downloads == other.downloads
     }
@@ -124,7 +128,8 @@ impl Problems {
         entries.cloned().unwrap_or_default()
     }
 
-    /// Returns the problems of a node, each with the services that it affects.
+    /// Returns the problems of a node, each with the services that it affects, and those of its
+    /// containers that are no tasks.
     pub(super) fn entries_of_node(&self, view: &View, node_id: &str) -> Vec<Problem> {
         let entry = |known: &OfNode| {
             let services = view.services().iter();
@@ -134,7 +139,14 @@ impl Problems {
                 .clone()
                 .affecting(affected.map(|service| service.id.clone()))
         };
-        self.reports_of(node_id).map(entry).collect()
+        let of_containers = self
+            .of_containers
+            .iter()
+            .filter(|problem| problem.concerns(node_id));
+        self.reports_of(node_id)
+            .map(entry)
+            .chain(of_containers.cloned())
+            .collect()
     }
 
     /// Whether the nodes have tried to publish the ports of a service as it is now.
@@ -149,6 +161,7 @@ impl Problems {
             text: known.entry.to_string(),
             services: known.services.clone(),
             of_ingress: known.entry.kind == Kind::Site,
+            container: String::new(),
         };
         self.reports_of(node_id).map(show).collect()
     }
@@ -222,6 +235,25 @@ impl OfNode {
     }
 }
 
+/// Returns what the nodes have reported of containers that are no tasks.
+fn of_containers(view: &View, manager: &Manager) -> Vec<Problem> {
+    let mut found = Vec::new();
+    for (node_id, report) in manager.sessions().problems() {
+        if !report.container.is_empty()
+            && let Some(node) = view.nodes().get(&node_id)
+            && node.status.state() == NodeState::Ready
+            && !node.pending
+        {
+            // With its own ID in front, a node can't pose as the subject of another problem.
+            let id = format!("{node_id}/{}", report.container);
+            let subject = Subject::Container(Object::new(&id, &report.container));
+            let cause = format!("on {}: {}", node.description.hostname, report.text);
+            found.push(Problem::new(subject, Kind::Failing, cause).affecting([node_id]));
+        }
+    }
+    found
+}
+
 /// Returns the problems that only matter while a node is there.
 fn of_ready_nodes(view: &View, manager: &Manager) -> Vec<OfNode> {
     let ready = |id: &str| {
@@ -239,6 +271,9 @@ fn of_ready_nodes(view: &View, manager: &Manager) -> Vec<OfNode> {
         let Some(node) = ready(&node_id).filter(|node| !node.pending) else {
             continue;
         };
+        if !report.container.is_empty() {
+            continue;
+        }
         let kind = if report.of_ingress {
             Kind::Site
         } else {

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use api::refusal;
 use api::v1::StorageReport;
-use model::http::Site;
 use model::{Availability, Node, ServiceSpec, StackSpec, SuspensionKind};
 use orchestrator::data;
 use prost::Message;
@@ -42,8 +41,7 @@ pub(super) async fn store(
     Ok(())
 }
 
-/// Asks the nodes for their storage if a service is about to mount something new, and for their
-/// projects if it is about to serve other sites.
+/// Asks the nodes for their storage if a service is about to mount something new.
 ///
 /// # Errors
 /// As [`refresh`], but only if a service mounts something new.
@@ -78,14 +76,7 @@ async fn refresh_if_needed(
         let paths = new.into_iter().filter(|source| data::is_path(source));
         return refresh(manager, paths.collect()).await;
     }
-    let has_new_sites = |spec: &ServiceSpec| {
-        let known = view.services().named(&spec.name);
-        let sites = Site::served(spec);
-        !sites.is_empty() && known.is_none_or(|known| Site::served(&known.spec) != sites)
-    };
-    if (has_new_name || specs.iter().any(has_new_sites))
-        && let Err(status) = refresh(manager, Vec::new()).await
-    {
+    if has_new_name && let Err(status) = refresh(manager, Vec::new()).await {
         // No data is at stake, so the last reports are good enough.
         tracing::debug!(reason = status.message(), "projects may be missed");
     }

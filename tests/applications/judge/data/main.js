@@ -3,10 +3,9 @@ const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const os = require('node:os');
 const { DATABASES, Shop } = require('./shop');
-const { CLUSTER_WAYS, WAYS } = require('./ways');
+const { WAYS } = require('./ways');
 
 const { JOBS, RESULTS } = process.env;
-const KINDS = ['project', 'stack', 'adopted'];
 
 async function main(words) {
   const jobs = Number(JOBS || 2 * os.cpus().length);
@@ -25,7 +24,7 @@ async function main(words) {
     for (let cell = queue.shift(); cell; cell = queue.shift()) await runCell(cell, files);
   }));
 
-  const table = ['| database | deployed as | way back | result |', '|---|---|---|---|', ...cells.map(line)].join('\n');
+  const table = ['| database | way back | result |', '|---|---|---|', ...cells.map(line)].join('\n');
   fs.writeFileSync(`${RESULTS}/data.md`, `${table}\n`);
   const failed = cells.filter((cell) => cell.error).length;
   console.log(`${table}\n${failed} of ${cells.length} cells failed. The logs are in ${RESULTS}`);
@@ -34,21 +33,19 @@ async function main(words) {
 
 /** Returns the chosen cells. Words of one sort are alternatives; a sort without a word is not narrowed. */
 function select(words) {
-  const sorts = [Object.keys(DATABASES), KINDS, Object.keys(WAYS)];
+  const sorts = [Object.keys(DATABASES), Object.keys(WAYS)];
   const unknown = words.find((word) => !sorts.flat().includes(word));
   if (unknown) throw new Error(`no cell has the word "${unknown}"; use ${sorts.flat().join(', ')}`);
 
-  const [databases, kinds, ways] = sorts.map((known) => {
+  const [databases, ways] = sorts.map((known) => {
     const chosen = known.filter((word) => words.includes(word));
     return chosen.length > 0 ? chosen : known;
   });
   const cells = [];
   for (const database of databases) {
-    for (const kind of kinds) {
-      for (const way of ways) {
-        const exists = DATABASES[database].isIn?.({ kind, way }) ?? (kind !== 'project' || !CLUSTER_WAYS.includes(way));
-        if (exists) cells.push({ database, kind, way, number: cells.length + 1 });
-      }
+    for (const way of ways) {
+      const exists = DATABASES[database].ways?.includes(way) ?? true;
+      if (exists) cells.push({ database, way, number: cells.length + 1 });
     }
   }
   if (cells.length === 0) throw new Error(`no cell exists for "${words.join(' ')}"`);
@@ -60,7 +57,7 @@ function setUp(script, ...words) {
 }
 
 async function runCell(cell, files) {
-  const shop = new Shop(cell, files, `${RESULTS}/data-${cell.database}-${cell.kind}-${cell.way}.log`);
+  const shop = new Shop(cell, files, `${RESULTS}/data-${cell.database}-${cell.way}.log`);
   try {
     await WAYS[cell.way](shop);
     cell.page = await shop.request('GET');
@@ -74,8 +71,8 @@ async function runCell(cell, files) {
   await shop.lab('down');
 }
 
-function line({ database, kind, way, page, error }) {
-  return `| ${database} | ${kind} | ${way} | ${error ? `FAILED: ${error}` : page} |`;
+function line({ database, way, page, error }) {
+  return `| ${database} | ${way} | ${error ? `FAILED: ${error}` : page} |`;
 }
 
 main(process.argv.slice(2)).then(

@@ -17,8 +17,8 @@ const DATABASES = {
   'at-start': {
     files: 'postgres.yaml:at-start.yaml',
     variables: { ...ALEMBIC, DATABASE_URL: 'postgresql+psycopg2://postgres@db' },
-    // Only a stack copies a volume that the changed service doesn't name, and only a rollback restarts that service.
-    isIn: ({ kind, way }) => kind !== 'project' && way === 'rollback',
+    // Only a rollback restarts the service that migrates.
+    ways: ['rollback'],
   },
   redis: { files: 'redis.yaml', variables: { FRAMEWORK: 'redis' } },
 };
@@ -29,7 +29,6 @@ class Shop {
     this.cell = cell;
     this.files = files;
     this.log = log;
-    this.isStack = cell.kind === 'stack';
     this.release = 1;
     this.fault = 'none';
     fs.writeFileSync(log, '');
@@ -50,16 +49,14 @@ class Shop {
 
   /** Starts the lab, deploys release 1, and writes 10 orders. */
   async open({ workers = 0 } = {}) {
-    const isOneHost = this.cell.kind === 'project';
-    succeeded(await this.lab('up', '--managers', '1', '--workers', `${workers}`, ...(isOneHost ? ['--no-cluster'] : [])));
+    succeeded(await this.lab('up', '--managers', '1', '--workers', `${workers}`, ...(workers === 0 ? ['--no-cluster'] : [])));
 
     for (const release of [1, 2]) {
       for (const name of ['shop', 'database']) {
         const image = `${name}:${release}`;
         const product = `ENV PRODUCT=${this.files.products?.[release - 1] ?? 'none'}`;
         succeeded(await this.run(`${APPLICATIONS}/import-image`, 'minictl', image, `${this.files.application}/${release}`, product));
-        if (!isOneHost) await this.mini(`push --cluster ${image}`);
-        if (!this.isStack) await this.mini(`tag ${image} cluster.local/${image}`);
+        await this.mini(`push --cluster ${image}`);
       }
     }
 
@@ -75,16 +72,9 @@ class Shop {
     await this.expectPage('release 2, 15 orders');
   }
 
-  /** Makes the project a stack, if the cell asks for that. */
-  async adoptIfWanted() {
-    if (this.cell.kind !== 'adopted') return;
-    await this.mini('compose adopt --apply');
-    this.isStack = true;
-  }
-
   up() {
     fs.writeFileSync(`${this.directory}/additions.yaml`, JSON.stringify(this.additions));
-    return this.tryMini(`up -d --wait${this.isStack ? '' : ' --local'}`);
+    return this.tryMini('up -d --wait');
   }
 
   async addOrders(count) {

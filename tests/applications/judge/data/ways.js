@@ -4,8 +4,6 @@ const { succeeded } = require('../lab');
 
 async function rollback(shop) {
   await shop.open();
-  // A stack begins a new history, so it can only return to its own deployments.
-  await shop.adoptIfWanted();
   await shop.upgrade();
 
   // A second attempt must not take the bad release for its target.
@@ -17,7 +15,6 @@ async function rollback(shop) {
 async function automatic(shop) {
   for (const name of ['app', 'db']) shop.additions.services[name].deploy = { update_config: { failure_action: 'rollback' } };
   await shop.open();
-  await shop.adoptIfWanted();
 
   shop.release = 2;
   shop.fault = 'crashes';
@@ -29,7 +26,6 @@ async function snapshot(shop) {
   await shop.open();
   await shop.mini('volume snapshot --name yesterday shop_data');
   await shop.upgrade();
-  await shop.adoptIfWanted();
 
   await restore(shop, 'shop_data yesterday');
 }
@@ -39,7 +35,6 @@ async function backup(shop) {
   await shop.open();
   await shop.mini('volume backup shop_data');
   await shop.upgrade();
-  await shop.adoptIfWanted();
 
   await restore(shop, '--at latest shop_data');
 }
@@ -49,7 +44,6 @@ async function failover(shop) {
   const { db, ...others } = shop.additions.services;
   for (const service of Object.values(others)) service.deploy = { placement: { constraints: ['node.role==manager'] } };
   await shop.open({ workers: 2 });
-  await shop.adoptIfWanted();
 
   const volumes = await shop.mini('volume ls --cluster');
   if (!/shop_data +node2/.test(volumes)) await shop.mini('volume move shop_data node2');
@@ -71,7 +65,6 @@ async function disaster(shop) {
   await shop.open();
   await shop.mini('volume backup shop_data');
   await shop.upgrade();
-  await shop.adoptIfWanted();
 
   const { repo, secretFile } = createRepository(shop, 'cluster');
   await shop.mini(`cluster backup --repo ${repo} --secret-file ${secretFile} --schedule @yearly`);
@@ -95,10 +88,7 @@ async function rollBackWithData(shop) {
 }
 
 async function restore(shop, source) {
-  if (!shop.isStack) await shop.mini('compose stop db');
   await shop.mini(`volume restore ${source}`);
-  if (!shop.isStack) succeeded(await shop.up());
-
   await shop.expectPage('release 2, 10 orders');
 }
 
@@ -116,4 +106,4 @@ function createRepository(shop, name) {
   return { repo, secretFile };
 }
 
-module.exports = { WAYS: { rollback, automatic, snapshot, backup, failover, disaster }, CLUSTER_WAYS: ['failover', 'disaster'] };
+module.exports = { WAYS: { rollback, automatic, snapshot, backup, failover, disaster } };

@@ -1,11 +1,13 @@
 //! Obstacles on the host: a full disk, a name that is taken, a network that is still needed.
 //! Also services that don't work.
 
+use tests::Output;
+
 use super::Shop;
 use crate::host::faults::{large_disk, small_disk};
 
 #[test]
-fn a_disk_that_fills_up_during_a_swap_loses_nothing() {
+fn a_disk_that_fills_up_during_an_update_loses_no_data() {
     let host = tests::host!();
     small_disk(&host, 16);
     let shop = Shop::new(host);
@@ -22,25 +24,31 @@ fn a_disk_that_fills_up_during_a_swap_loses_nothing() {
     shop.run("compose exec db touch /data/fill /data/kept").ok();
     let old = shop.id("db");
     write(2);
-    let failed = shop.run("up -d").code(1);
-    assert!(
-        failed.stderr.to_lowercase().contains("no space"),
-        "{failed}"
-    );
-    // Whether the old one has room for its start depends on what the new one frees. The message
-    // must be true either way.
-    let (words, state) = if failed.stderr.contains("was started again") {
-        ("shop-db-1 was started again", "shop-db-1 running")
-    } else {
-        ("shop-db-1 is down", "shop-db-1 exited")
-    };
-    super::says(&failed, words);
-    assert_eq!((shop.id("db"), shop.containers()), (old, state.to_owned()));
-
     let data = shop.host.data_root().join("volumes/shop_data/_data");
-    shop.host
-        .sh(&format!("cd {}; rm fill filler", data.display()))
-        .ok();
+    let in_volume = |script: &str| {
+        shop.host
+            .sh(&format!("cd {}; {script}", data.display()))
+            .ok();
+    };
+    let lacks_room = |up: &Output| up.code == 1 && up.stderr.to_lowercase().contains("no space");
+
+    // The old container is only stopped once the new one exists.
+    in_volume("cat /dev/zero >filler || true");
+    let up = shop.run("up -d");
+    assert!(lacks_room(&up), "{up}");
+    assert_eq!(
+        (shop.id("db"), shop.containers()),
+        (old, "shop-db-1 running".to_owned())
+    );
+    in_volume("rm filler");
+
+    // Whether the new one has room for its start depends on what the old one frees. The result
+    // must be true either way.
+    let up = shop.run("up -d");
+    let runs = shop.containers() == "shop-db-1 running";
+    assert!(if runs { up.code == 0 } else { lacks_room(&up) }, "{up}");
+
+    in_volume("rm fill filler");
     shop.run("up -d").ok();
     shop.run("compose exec db sh -c 'echo $V; ls /data'")
         .ok()

@@ -1,17 +1,15 @@
 //! `minictl up` and `minictl compose`: the services of compose files on one host.
 
 mod faults;
-mod names;
 mod options;
 mod restarts;
 mod restores;
 mod results;
 mod scope;
+mod server_only;
+mod updates;
 mod verbs;
 mod volumes;
-
-use std::collections::BTreeSet;
-use std::time::Duration;
 
 use tests::accounts::Accounts;
 use tests::host::binary;
@@ -100,17 +98,6 @@ fn says(output: &Output, text: &str) {
     );
 }
 
-/// Asks a port until it has given this number of different answers.
-#[track_caller]
-fn different_answers(host: &Host, address: &str, count: usize) -> BTreeSet<String> {
-    let mut answers = BTreeSet::new();
-    eventually(&format!("{count} containers answer at {address}"), || {
-        answers.insert(http::get(host.namespaces(), address, "/").ok()?.body);
-        (answers.len() == count).then_some(())
-    });
-    answers
-}
-
 const SHOP: &str = r#"
 services:
   db:
@@ -193,10 +180,7 @@ fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
     shop.run("up -d").ok();
     assert_eq!(shop.id("web"), web);
     shop.host.write_file("shop/key", "second");
-    says(
-        &shop.run("up -d").ok(),
-        "stops first, because it shares a namespace",
-    );
+    shop.run("up -d").ok();
     assert!(shop.id("db") == db && shop.id("web") != web && shop.id("sidecar") != sidecar);
     shop.run("compose exec web cat /run/secrets/key")
         .ok()
@@ -227,108 +211,6 @@ fn a_project_comes_up_from_nothing_and_goes_down_to_nothing() {
     shop.run("volume ls -q").ok().prints("");
     assert!(!shop.run("network ls").ok().stdout.contains("shop"));
     assert!(!shop.host.data_root().join("projects/shop").exists());
-}
-
-fn web(command: &str) -> String {
-    format!(
-        "services:\n  web: {{<<: *base, init: false, command: {command}, ports: ['8080:80']}}\n"
-    )
-}
-
-#[testkit::settings(tier = quick)]
-#[test]
-fn an_update_loses_no_request_and_a_broken_one_changes_nothing() {
-    let shop = Shop::new(tests::host!());
-    shop.write(&web("/probe serve 80 abrupt v1"));
-    shop.run("up -d").ok();
-    assert_eq!(shop.version(), "v1");
-    let mut command = shop.host.command(binary("load"));
-    command.args([
-        "-c",
-        "4",
-        "--new-connections",
-        "--pause",
-        "1",
-        "http://127.0.0.1:8080/",
-    ]);
-    let mut load = Running::start(command);
-    load.write("updates\n");
-
-    // It takes its time before it listens.
-    shop.write(&web("sh -c 'sleep 0.3; exec /probe serve 80 abrupt v2'"));
-    says(&shop.run("up -d").ok(), "the new container starts first");
-    assert_eq!(shop.version(), "v2");
-    let working = shop.id("web");
-    shop.write(&web("sh -c 'echo no such setting; exit 7'"));
-    shop.run("up -d").refused(
-        1,
-        &["shop-web-1 keeps running", "code 7", "no such setting"],
-    );
-    let check = "healthcheck: {test: 'false', interval: 20ms, retries: 2}";
-    shop.write(&web(&format!("/probe serve 80 abrupt sick, {check}")));
-    shop.run("up -d")
-        .refused(1, &["keeps running", "unhealthy"]);
-    assert_eq!((shop.id("web"), shop.version()), (working, "v2".to_owned()));
-    let check = check
-        .replace("'false'", "wget -qO- 127.0.0.1")
-        .replace("retries: 2", "retries: 999");
-    shop.write(&web(&format!("/probe serve 80 abrupt v3, {check}")));
-    shop.run("up -d").ok();
-    assert_eq!(shop.version(), "v3");
-    load.close_stdin();
-    load.wait().ok().has("updates");
-
-    // The reservation of the port has moved too, and with it IPv6.
-    let answer = http::get(shop.host.namespaces(), "[::1]:8080", "/").expect("an answer");
-    assert!(answer.body.starts_with("v3"), "{}", answer.body);
-    assert_eq!(shop.containers(), "shop-web-1 running");
-    let other = format!("run --rm -p 8080:80 {} true", shop.image);
-    shop.run(&other).refused(125, &["in use", "shop-web-1"]);
-    shop.run("down").ok();
-}
-
-#[test]
-fn an_up_that_is_killed_or_run_twice_at_once_ends_in_the_same_state() {
-    let shop = Shop::new(tests::host!());
-    let write = |version: u32| {
-        let store =
-            format!("  store: {{<<: *base, volumes: [/kept], environment: [V={version}]}}\n");
-        let drain = "x-drain-timeout: 0s";
-        shop.write(&(web(&format!("/probe serve 80 abrupt v{version}, {drain}")) + &store));
-    };
-    let all = "shop-store-1 running, shop-web-1 running";
-    write(0);
-    let first = shop.spawn("up -d");
-    let second = shop.spawn("up -d");
-    first.wait().ok();
-    second.wait().ok();
-    assert_eq!(
-        (shop.containers(), shop.version()),
-        (all.to_owned(), "v0".to_owned())
-    );
-    shop.run("compose exec store touch /kept/data").ok();
-    write(1);
-    let whole = shop.run("up -d").ok().took;
-
-    const KILLS: u32 = 8;
-    for round in 1..=KILLS {
-        write(round + 1);
-        let killed = shop.spawn("up -d");
-        std::thread::sleep((whole * round / KILLS).min(Duration::from_secs(2)));
-        killed.kill9();
-        // The port answers meanwhile, with either version.
-        shop.version();
-        shop.run("up -d").ok();
-        assert_eq!(
-            (shop.containers(), shop.version()),
-            (all.to_owned(), format!("v{}", round + 1))
-        );
-    }
-    shop.run("compose exec store sh -c 'echo $V; ls /kept'")
-        .ok()
-        .prints("9\ndata");
-    shop.run("down -v").ok();
-    shop.run("volume ls -q").ok().prints("");
 }
 
 #[test]
@@ -401,7 +283,6 @@ services:
     build: {args: [WHO=me]}
     init: true
     command: sh -c 'echo runs $$(cat /who /version); exec sleep 1000'
-    deploy: {update_config: {monitor: 10ms}}
     develop:
       watch:
         - {path: src, action: sync, target: /app, ignore: ["**/*.log"]}
@@ -478,21 +359,18 @@ fn an_ordinary_user_brings_a_project_up_and_updates_it() {
     let accounts = Accounts::create(&host);
     let ann = accounts.user("ann");
     for version in ["one", "two"] {
-        let serve = format!(
-            "mkdir /www; echo {version} $$HOSTNAME > /www/index.html; exec httpd -f -h /www"
-        );
+        let serve = format!("mkdir /www; echo {version} > /www/index.html; exec httpd -f -h /www");
         let file = format!(
             "services: {{web: {{image: '{image}', init: true, ports: ['8080:80'], command: [sh, -c, '{serve}']}}}}"
         );
-        let mut up = ann.spawn("up -d --scale web=2 -p shop -f -");
+        let mut up = ann.spawn("up -d -p shop -f -");
         up.write(&file);
         up.close_stdin();
         up.wait().ok();
-        let answers = different_answers(&host, "127.0.0.1:8080", 2);
-        assert!(
-            answers.iter().all(|answer| answer.starts_with(version)),
-            "{answers:?}"
-        );
+        let answer = eventually("the port answers", || {
+            http::get(host.namespaces(), "127.0.0.1:8080", "/").ok()
+        });
+        assert_eq!(answer.body.trim(), version);
     }
     ann.minictl("down -p shop").ok();
     ann.minictl("ps -aq").ok().prints("");
@@ -525,44 +403,12 @@ fn up_and_down_leave_alone_what_is_not_theirs() {
     assert_eq!(shop.id("db"), db);
 
     file(true, "nobody-at-all");
-    let failed = shop.run("up -d");
-    assert!(failed.stderr.contains("was started again"), "{failed:?}");
-    assert_eq!(shop.containers(), "debug created, shop-db-1 running");
+    shop.run("up -d").refused(1, &["nobody-at-all"]);
+    assert_eq!(shop.containers(), "debug created, shop-db-1 created");
 
     shop.run("down -p shop -v").ok();
     assert_eq!(shop.containers(), "debug created");
     shop.run("rm debug").ok();
     shop.run(&format!("volume rm kept {rescued}")).ok();
     shop.run("network rm shared").ok();
-}
-
-#[test]
-fn an_interrupted_update_is_undone() {
-    let shop = Shop::new(tests::host!());
-    shop.write("services: {web: *base}\n");
-    shop.run("up -d").ok();
-    let old = shop.id("web");
-    shop.write(
-        "services: {web: {<<: *base, ports: ['80'], healthcheck: {test: 'false', interval: 1h}}}\n",
-    );
-    let up = shop.spawn("up -d");
-    eventually("the new container runs", || {
-        (shop.containers().matches("running").count() == 2).then_some(())
-    });
-    up.signal(libc::SIGINT);
-    assert_eq!(up.wait().code, 130);
-    assert_eq!(shop.id("web"), old);
-
-    // One that is killed stays unfinished, and is reported.
-    let up = shop.spawn("up -d");
-    eventually("the new container runs", || {
-        (shop.containers().matches("running").count() == 2).then_some(())
-    });
-    shop.run("why").ok();
-    up.kill9();
-    for command in ["why", "why shop-web-1", "doctor"] {
-        shop.run(command).code(1).has("update was interrupted");
-    }
-    shop.run("ui").ok().has("update was interrupted");
-    shop.run("down").ok();
 }

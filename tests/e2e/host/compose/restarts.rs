@@ -1,4 +1,4 @@
-//! Addresses, names and files across restarts and updates, also as other tools see them.
+//! Addresses, names and files across restarts and updates.
 
 use tests::docker_socket::DockerSocket;
 use tests::eventually;
@@ -76,7 +76,7 @@ fn a_runtime_is_never_a_path_and_ignored_log_options_are_named() {
 }
 
 #[test]
-fn up_replaces_a_container_of_docker_compose_and_proxies_see_one_at_a_time() {
+fn up_replaces_a_container_of_docker_compose() {
     let shop = Shop::new(tests::host!());
     let socket = DockerSocket::start(&shop.host);
     let write = |check: &str| {
@@ -91,63 +91,8 @@ fn up_replaces_a_container_of_docker_compose_and_proxies_see_one_at_a_time() {
         .ok();
     write("exit 0");
     says(&shop.run("up -d").ok(), "Recreated");
-
-    let old = shop.id("web");
-    write("test -e /ready");
-    let update = shop.spawn("up -d");
-    let new = eventually("both run", || {
-        shop.run("ps -q --no-trunc")
-            .ok()
-            .lines()
-            .into_iter()
-            .find(|id| !id.starts_with(&old))
-    });
-    let listed = socket.docker("ps -q --no-trunc").ok().lines();
-    assert!(
-        listed.len() == 1 && listed[0].starts_with(&old),
-        "{listed:?}"
-    );
-    let mut events = socket.get("/events").is(200);
-    shop.run(&format!("exec {new} touch /ready")).ok();
-    update.wait().ok();
-    while !String::from_utf8_lossy(&events.chunk().unwrap()).contains(r#""Action":"start""#) {}
-    socket.docker("ps -q --no-trunc").ok().prints(&new);
+    assert_eq!(shop.containers(), "shop-web-1 running");
     shop.run("down").ok();
-}
-
-#[test]
-fn a_replica_returns_if_its_restart_or_its_stop_first_update_is_killed() {
-    let shop = Shop::new(tests::host!());
-    shop.write(
-        "services:
-  db:
-    <<: *base
-    command: sh -c 'trap \"touch /n/signalled\" TERM; touch /n/started; until rm /n/leave; do sleep 0.05; done'
-    stop_grace_period: 1h
-    volumes: [./notes:/n]
-",
-    );
-    let take_note = |name: &str| {
-        let path = shop.host.path("shop/notes").join(name);
-        eventually(&format!("it is {name}"), || {
-            std::fs::remove_file(&path).ok()
-        });
-    };
-    shop.run("up -d").ok();
-    take_note("started");
-    let old = shop.id("db");
-
-    for line in ["compose restart", "up -d --force-recreate"] {
-        let command = shop.spawn(line);
-        take_note("signalled");
-        command.kill9();
-        shop.host.write_file("shop/notes/leave", "");
-        take_note("started");
-        assert_eq!(shop.id("db"), old, "{line}");
-        // The signal is repeated if the command was killed before it could store it.
-        shop.host.script("rm -f shop/notes/signalled").ok();
-    }
-    shop.run("down -t 0").ok();
 }
 
 #[test]
@@ -155,7 +100,7 @@ fn a_shutdown_stops_dependents_first_and_their_exit_code_decides_nothing() {
     let shop = Shop::new(tests::host!());
     shop.write(
         "services:
-  db: {<<: *base, command: /probe serve 80 graceful rows, restart: on-failure, ports: [{published: 8080, target: 80, mode: http}]}
+  db: {<<: *base, command: /probe serve 80 graceful rows, restart: on-failure, ports: ['8080:80']}
   app:
     <<: *base
     command: sh -c 'trap \"sleep 0.2; cat /hooked; wget -qO- db; exit 0\" USR1; echo ready; sleep 1000 & wait'
@@ -176,10 +121,6 @@ fn a_shutdown_stops_dependents_first_and_their_exit_code_decides_nothing() {
     shop.run("logs shop-app-1").ok().has("hook\nrows");
     assert_eq!(shop.host.inspect("shop-app-1", "/State/ExitCode"), 0);
     shop.run("why app").code(1).has("since a shutdown");
-    eventually("the ingress has ended", || {
-        let socket = shop.host.run_root().join("sites/control.sock");
-        (!socket.exists()).then_some(())
-    });
 
     shop.host.reboot();
     shop.run("system start-containers").ok();

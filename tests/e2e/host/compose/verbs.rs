@@ -1,9 +1,6 @@
 //! The commands beside `up` and `down`, replicas, and hooks.
 
-use tests::images::repository;
-use tests::{Host, http};
-
-use super::{Shop, different_answers, says, web};
+use super::{Shop, says};
 
 #[test]
 fn the_commands_for_containers_work_on_services() {
@@ -89,41 +86,6 @@ fn scaling_a_service_leaves_its_dependencies_alone() {
 }
 
 #[test]
-fn replicas_share_a_published_port() {
-    let shop = Shop::new(tests::host!());
-    let write = |version: &str| {
-        let command = format!("sh -c 'exec /probe serve 80 abrupt {version}-$$HOSTNAME', scale: 3");
-        shop.write(&web(&command).replace("'8080:80'", "'8080:80', '127.0.0.1:8081:80'"));
-    };
-    let all_answer = |version: &str, count: usize| {
-        for address in ["127.0.0.1:8080", "127.0.0.1:8081", "[::1]:8080"] {
-            let answers = different_answers(&shop.host, address, count);
-            assert!(
-                answers.iter().all(|one| one.starts_with(version)),
-                "{answers:?}"
-            );
-        }
-    };
-    write("v1");
-    shop.run("up -d").ok();
-    all_answer("v1", 3);
-    write("v2");
-    shop.run("up -d").ok();
-    all_answer("v2", 3);
-    shop.run("up -d -p other")
-        .refused(1, &["in use", "shop-web-"]);
-    shop.run("down -p other").ok();
-
-    // The port outlives the container that had it first.
-    shop.run("rm -f shop-web-1").ok();
-    for _ in 0..20 {
-        http::get(shop.host.namespaces(), "127.0.0.1:8080", "/").expect("an answer");
-    }
-    all_answer("v2", 2);
-    shop.run("down").ok();
-}
-
-#[test]
 fn hooks_run_after_a_start_and_before_a_stop() {
     let shop = Shop::new(tests::host!());
     let write = |last: &str| {
@@ -155,13 +117,9 @@ services:
     );
     assert_eq!(notes(), "started b 0, stopping, started b 0");
 
-    let working = shop.id("web");
     write("ls /missing");
-    shop.run("up -d").refused(
-        1,
-        &["was started again", "`ls /missing` failed", "No such file"],
-    );
-    assert_eq!(shop.id("web"), working);
+    shop.run("up -d")
+        .refused(1, &["`ls /missing` failed", "No such file"]);
     let before = notes();
     shop.host.minictl("down -p shop").code(1);
     assert_eq!(notes(), before + ", stopping");
@@ -283,7 +241,7 @@ fn pre_start_runs_once_before_the_replicas_of_a_new_version() {
             shop.image
         ));
     };
-    let notes = || shop.run("compose exec web cat /notes/all").ok().text();
+    let notes = || shop.host.script("cat shop/notes/all").ok().text();
     write("echo $$V >> /notes/all");
     shop.run("up -d --scale web=1").ok();
     shop.run("compose exec web ls /own/made").ok();
@@ -294,16 +252,10 @@ fn pre_start_runs_once_before_the_replicas_of_a_new_version() {
     shop.run("compose stop").ok();
     shop.run("compose -p shop start --wait").ok();
     write("echo broken; exit 17");
-    shop.run("up -d").refused(
-        1,
-        &[
-            "was started again",
-            "pre_start[0] exited with code 17",
-            "broken",
-        ],
-    );
+    shop.run("up -d")
+        .refused(1, &["pre_start[0] exited with code 17", "broken"]);
     assert_eq!(notes(), "a\nb\nb");
-    assert_eq!(shop.containers(), "shop-web-1 running, shop-web-2 running");
+    assert_eq!(shop.containers(), "shop-web-1 created, shop-web-2 created");
     shop.run("down -v").ok();
 }
 
@@ -338,68 +290,4 @@ networks: {default: {ipam: {config: [{subnet: 10.9.3.0/24}]}}}",
     shop.run("up -d").refused(1, &["is in no subnet"]);
     address().has("10.9.2.");
     shop.run("down").ok();
-}
-
-#[test]
-fn a_rollback_brings_back_the_image_and_the_settings_but_not_the_data() {
-    let Some(mut host) = Host::start() else {
-        return;
-    };
-    let image = host.busybox();
-    let checks = repository().join("tests/compat/clients/checks");
-    host.write_file(
-        "shop/compose.yaml",
-        "services:
-  web:
-    build: .
-    init: true
-    command: sh -c '[ $$MODE != broken ] && exec sleep 9999'
-    environment: [MODE]
-    healthcheck: {test: 'true', interval: 100ms}
-    volumes: ['data:/data']
-    secrets: [key]
-  db: {build: ., init: true, command: sleep 9999, profiles: [later]}
-volumes: {data: }
-secrets: {key: {environment: KEY}}",
-    );
-    host.write_file("shop/Dockerfile", format!("FROM {image}\nCOPY code /"));
-    let script = format!(
-        r#". {checks:?}; cd shop; set -x
-        code() {{ local status=0; "${{@:2}}" || status=$?; [ $status = $1 ]; }}
-        shown() {{ minictl compose -p shop exec web sh -c 'echo $(cat /code /run/secrets/key) $(cat /data/*) $MODE'; }}
-        history() {{ minictl compose -p shop history --format '{{{{.Deployment}}}} {{{{.Status}}}}' | xargs; }}
-        refuses 'not deployed' history
-        export MODE=first KEY=old; echo v1 >code
-        code 2 minictl compose plan; minictl up -d --wait; minictl up -d --wait
-        prints 'nothing would change' minictl compose plan
-        refuses 'no earlier deployment' minictl compose rollback
-
-        MODE=second KEY=new; echo v2 >code; minictl up -d --build --wait --profile later
-        minictl compose exec web sh -c 'echo row >/data/rows'
-        minictl compose stop web; MODE=broken code 1 minictl up -d --wait
-        [ "$(history)" = '3 failed 2 replaced 1 replaced' ]
-        minictl compose rollback
-        code 2 minictl compose rollback --dry-run --to 1; prints 'v2 new row second' shown
-
-        # It needs neither the files nor the variables.
-        cd /; unset MODE KEY
-        minictl compose -p shop rollback --to 1; prints 'v1 old row first' shown
-        [ "$(minictl ps -a --format '{{{{.Names}}}}')" = shop-web-1 ]
-        minictl compose -p shop rollback; prints 'v1 old row first' shown
-        minictl compose -p shop rollback --to 4; prints 'v2 new row second' shown; prints shop-db-1 minictl ps
-        [ "$(history)" = '6 running 5 replaced 4 replaced 3 failed 2 replaced 1 replaced' ]
-        refuses 'no deployment 9' minictl compose -p shop rollback --to 9
-        minictl rmi $(minictl images -q -f dangling=true)
-        refuses 'has been removed since' minictl compose -p shop rollback --to 1; prints v2 shown
-        minictl compose -p shop down -v; [ -z "$(ls $MINI_DATA_ROOT/deployments)" ]
-
-        with() {{ echo "{{services: {{$1: {{image: '{image}', init: true, command: sleep 9999, volumes: [$2]}}}}, volumes: {{named: }}}}" | minictl up -d -f - -p own --remove-orphans; }}
-        with db /own; minictl compose -p own exec db sh -c 'echo kept >/own/rows'
-        for next in 'db named:/own' 'db /other' 'renamed /own'; do
-            with $next; minictl compose -p own rollback; prints kept minictl compose -p own exec db cat /own/rows
-        done
-        minictl compose -p own down -v; minictl volume prune -af"#
-    );
-    host.write_file("script.sh", script);
-    host.script("bash -euo pipefail script.sh </dev/null").ok();
 }

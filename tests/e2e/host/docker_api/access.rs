@@ -180,10 +180,10 @@ fn use_api_socket_mounts_the_socket_that_is_served() {
     eventually("the socket listens", || UnixStream::connect(&path).ok());
 
     let inode = std::os::unix::fs::MetadataExt::ino(&path.metadata().unwrap());
-    compose("run --rm -T ci")
+    compose("--local run --rm -T ci")
         .ok()
         .prints(&format!("{inode}\n{logins}"));
-    compose("down").ok();
+    compose("--local down").ok();
     minid.kill9();
     eventually("the socket is removed", || (!path.exists()).then_some(()));
 }

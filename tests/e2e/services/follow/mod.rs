@@ -1,11 +1,11 @@
-//! A server deploys the commits of a branch and the images of a tag, as a project and as a stack.
+//! A server deploys the commits of a branch and the images of a tag.
 
 mod strangers;
 mod tags;
 
 use tests::cluster_registry::BUSYBOX;
 use tests::databases::set_up;
-use tests::{Cluster, Running, wait};
+use tests::{Cluster, Host, Running, wait};
 
 use crate::services::applications::shop_script;
 use crate::services::kit::cluster;
@@ -15,22 +15,14 @@ const FUNCTIONS: &str = r#"
     status() { minictl follow ls --format '{{.Status}}'; }
     problems() { minictl doctor || true; }
     deployments() { minictl compose history --format '{{.Commit}}' | wc -l; }
-    run_timer() { set +x; exec &>/dev/null; while true; do minictl system jobs --run || true; sleep 0.5; done; }
 "#;
 
 /// What a stack needs beyond the rights of a deploy key.
 const ALLOWANCES: &str =
     "--allow host=shop.test --allow port=8080/http --allow registry=127.0.0.1:5000";
 
-/// Starts a host that is in no cluster, and has a registry.
-fn single_host() -> Option<Cluster> {
-    let cluster = cluster(1, 0)?;
-    cluster.on("node1", "cluster leave --force").ok();
-    Some(cluster)
-}
-
-/// Starts a script on `node1`, in the folder of a site. `$ALLOW` has the options for a stack.
-fn start(cluster: &Cluster, allowances: &str, script: &str) -> Running {
+/// Starts a script on `node1`, in the folder of a site. `$ALLOW` has the [`ALLOWANCES`].
+fn start(cluster: &Cluster, script: &str) -> Running {
     let host = cluster.host();
     host.write_file("shop/compose.yaml", include_str!("site.yaml"));
     host.write_file(
@@ -39,7 +31,7 @@ fn start(cluster: &Cluster, allowances: &str, script: &str) -> Running {
     );
 
     let script = format!(
-        "PATH=$PATH:{}; IMAGE={BUSYBOX}; ALLOW='{allowances}'\n{}{FUNCTIONS}{script}",
+        "PATH=$PATH:{}; IMAGE={BUSYBOX}; ALLOW='{ALLOWANCES}'\n{}{FUNCTIONS}{script}",
         set_up("delivery"),
         include_str!("forge"),
     );
@@ -48,111 +40,113 @@ fn start(cluster: &Cluster, allowances: &str, script: &str) -> Running {
     Running::start(command)
 }
 
-fn as_project(script: &str) {
-    if let Some(cluster) = single_host() {
-        let script = format!("{script}\nminictl down -v");
-        let running = start(&cluster, "", &script);
-        println!("{}", running.wait_for(wait::timeout() * 8).ok().stdout);
-    }
+/// Runs a script on a manager whose daemon trusts the certificate of the forge.
+fn with_https(script: &str) {
+    let Some(mut host) = Host::start() else {
+        return;
+    };
+    host.set_env(
+        "GIT_SSL_CAINFO",
+        host.path("forge/cert.pem").display().to_string(),
+    );
+    let mut cluster = Cluster::up_on(host, 1, 0, &[]);
+    cluster.registry(&["node1"]);
+
+    let running = start(&cluster, script);
+    println!("{}", running.wait_for(wait::timeout() * 8).ok().stdout);
 }
 
-fn as_stack(script: &str) {
+/// Runs a script on the manager of a cluster that also has a worker.
+fn in_cluster(script: &str) {
     if let Some(cluster) = cluster(1, 1) {
-        let running = start(&cluster, ALLOWANCES, script);
+        let running = start(&cluster, script);
         println!("{}", running.wait_for(wait::timeout() * 8).ok().stdout);
     }
 }
 
 /// With this interval, only `follow now` checks the branch.
-const PRIVATE_REPOSITORY: &str = r#"
-    create_forge; push first
-    prints 'read-only deploy key' minictl follow add $SSH#main --interval 24h $ALLOW
-    refuses "can't read the repository" minictl follow now shop
-    add_deploy_key; minictl follow now shop; prints first page
-    [ -z "$(minictl outdated --format '{{.Service}}' 2>&1)" ]
-    prints $(git rev-parse --short=7 HEAD) minictl compose history
-
-    # A tag with the name of the branch is not the branch.
-    git tag main; git push -q origin refs/tags/main; git tag -d main
-    echo second >index.html; git commit -qam second; git push -q origin HEAD:refs/heads/main
-    minictl follow now shop & minictl follow now shop; wait $!
-    prints second page; [ $(deployments) = 2 ]
-    git push -q origin :refs/tags/main
-
-    minictl compose rollback; minictl follow now shop
-    prints first page; prints 'rolled back by hand' status
-    push rewritten --amend; minictl follow now shop; prints rewritten page
-
-    echo 'RUN echo the compiler says no; false' >>Dockerfile; push broken
-    refuses 'the compiler says no' minictl follow now shop
-    refuses 'has failed' minictl follow now shop; prints rewritten page
-    prints 'the compiler says no' minictl follow logs shop; eventually prints 'follow logs shop' problems
-    git checkout HEAD~ Dockerfile; push fixed
-
-    minictl follow pause shop; refuses 'follow resume' minictl follow now shop; prints rewritten page
-    stop_forge; minictl follow resume shop
-    refuses "can't read the repository" minictl follow now shop; prints "can't read" status
-    start_forge; minictl follow now shop; prints fixed page; eventually minictl doctor
-
-    touch README.md; push fixed; prints deployed minictl follow now shop
-    minictl follow rm shop; [ -z "$(status)" ]; prints fixed page"#;
-
-#[testkit::settings(tier = release)]
-#[test]
-fn a_project_follows_a_private_repository() {
-    as_project(PRIVATE_REPOSITORY);
-}
-
 #[testkit::settings(tier = ci)]
 #[test]
 fn a_stack_follows_a_private_repository() {
-    as_stack(PRIVATE_REPOSITORY);
+    in_cluster(
+        r#"
+        create_forge; push first
+        prints 'read-only deploy key' minictl follow add $SSH#main --interval 24h $ALLOW
+        refuses "can't read the repository" minictl follow now shop
+        add_deploy_key; minictl follow now shop; prints first page
+        [ -z "$(minictl outdated --format '{{.Service}}' 2>&1)" ]
+        prints $(git rev-parse --short=7 HEAD) minictl compose history
+
+        # A tag with the name of the branch is not the branch.
+        git tag main; git push -q origin refs/tags/main; git tag -d main
+        echo second >index.html; git commit -qam second; git push -q origin HEAD:refs/heads/main
+        minictl follow now shop & minictl follow now shop; wait $!
+        prints second page; [ $(deployments) = 2 ]
+        git push -q origin :refs/tags/main
+
+        minictl compose rollback; minictl follow now shop
+        prints first page; prints 'rolled back by hand' status
+        push rewritten --amend; minictl follow now shop; prints rewritten page
+
+        echo 'RUN echo the compiler says no; false' >>Dockerfile; push broken
+        refuses 'the compiler says no' minictl follow now shop
+        refuses 'has failed' minictl follow now shop; prints rewritten page
+        prints 'the compiler says no' minictl follow logs shop; eventually prints 'follow logs shop' problems
+        git checkout HEAD~ Dockerfile; push fixed
+
+        minictl follow pause shop; refuses 'follow resume' minictl follow now shop; prints rewritten page
+        stop_forge; minictl follow resume shop
+        refuses "can't read the repository" minictl follow now shop; prints "can't read" status
+        start_forge; minictl follow now shop; prints fixed page; eventually minictl doctor
+
+        touch README.md; push fixed; prints deployed minictl follow now shop
+        minictl follow rm shop; [ -z "$(status)" ]; prints fixed page"#,
+    );
 }
 
 /// The deployment of a commit has a deploy key, and reaches the manager without a port.
 #[testkit::settings(tier = release)]
 #[test]
 fn a_closed_cluster_follows_a_repository() {
-    let Some(cluster) = single_host() else {
+    let Some(mut cluster) = Cluster::unjoined_hosts(1) else {
         return;
     };
+    cluster.registry(&["node1"]);
     let script = r#"
-        echo value | minictl config create first -
         create_forge; push first
-        minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
+        prints 'cluster of one node' with_stderr minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
         minictl follow now shop; prints first page; prints shop minictl stack ls
         [ -z "$(ss -Hltn sport = :2377)" ]"#;
-    let running = start(&cluster, ALLOWANCES, script);
+    let running = start(&cluster, script);
     running.wait_for(wait::timeout() * 8).ok();
 }
 
 /// The repository's top has a compose file too. Each of these commits would destroy the site.
-const NOTHING_IS_GUESSED: &str = r#"
-    create_forge; mkdir app; cp Dockerfile app/; echo app >app/index.html; echo PASSWORD=kept >app/.env
-    { cat compose.yaml; echo '    environment: ["PASSWORD=${PASSWORD}"]'; } >app/compose.yaml; push top
-    minictl follow add $SSH#main:app --name shop --interval 24h $ALLOW; add_deploy_key; minictl follow now shop
-    good=$(git rev-parse HEAD)
-    is_refused() {
-        push top; refuses "$1" minictl follow now shop; prints app page
-        prints PASSWORD=kept minictl compose -p shop exec web env; git reset -q --hard $good
-    }
-
-    git rm -q app/.env; is_refused 'have none: PASSWORD'
-    echo 'PASSWORD=${OTHER}' >app/.env; is_refused 'OTHER is not set'
-    git rm -q app/.env; sed -i 's/=${PASSWORD}//' app/compose.yaml; is_refused 'have none: PASSWORD'
-    git mv app/compose.yaml app/site.yaml; is_refused 'has no compose file'
-
-    git rm -q app/.env; sed -i 's/PASSWORD}/PASSWORD:-}/' app/compose.yaml; push top; minictl follow now shop"#;
-
 #[test]
 fn a_commit_without_its_variables_or_its_file_is_refused() {
-    as_project(NOTHING_IS_GUESSED);
-    as_stack(NOTHING_IS_GUESSED);
+    in_cluster(
+        r#"
+        create_forge; mkdir app; cp Dockerfile app/; echo app >app/index.html; echo PASSWORD=kept >app/.env
+        { cat compose.yaml; echo '    environment: ["PASSWORD=${PASSWORD}"]'; } >app/compose.yaml; push top
+        minictl follow add $SSH#main:app --name shop --interval 24h $ALLOW; add_deploy_key; minictl follow now shop
+        good=$(git rev-parse HEAD)
+        is_refused() {
+            push top; refuses "$1" minictl follow now shop; prints app page
+            prints PASSWORD=kept minictl compose -p shop exec web env; git reset -q --hard $good
+        }
+
+        git rm -q app/.env; is_refused 'have none: PASSWORD'
+        echo 'PASSWORD=${OTHER}' >app/.env; is_refused 'OTHER is not set'
+        git rm -q app/.env; sed -i 's/=${PASSWORD}//' app/compose.yaml; is_refused 'have none: PASSWORD'
+        git mv app/compose.yaml app/site.yaml; is_refused 'has no compose file'
+
+        git rm -q app/.env; sed -i 's/PASSWORD}/PASSWORD:-}/' app/compose.yaml; push top; minictl follow now shop"#,
+    );
 }
 
 #[test]
 fn a_commit_is_built_also_if_its_service_has_an_image() {
-    as_stack(
+    in_cluster(
         r#"
         create_forge; push first; minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key
         minictl follow now shop
@@ -164,9 +158,9 @@ fn a_commit_is_built_also_if_its_service_has_an_image() {
 
 #[test]
 fn the_image_of_a_failed_commit_is_not_recommended() {
-    as_project(
+    with_https(
         r#"
-        create_forge; push first; minictl follow add $HTTPS#main --interval 24h
+        create_forge; push first; minictl follow add $HTTPS#main --interval 24h $ALLOW
         echo 'ENTRYPOINT ["false"]' >>Dockerfile; push second; code 1 minictl follow now shop
 
         minictl why web >../said || true
@@ -176,12 +170,14 @@ fn the_image_of_a_failed_commit_is_not_recommended() {
 
 #[test]
 fn a_password_for_https_is_shown_nowhere() {
-    as_project(
+    with_https(
         r#"
         create_forge; push first
         refuses 'password-stdin' minictl follow add https://$ADDRESS:3000/me/shop.git#main
         refuses 'no branch' minictl follow add $HTTPS#other; [ -z "$(status)" ]
-        minictl follow add $HTTPS#main >../said 2>&1; prints first page
+        echo wrong | refuses 'refuses the password' minictl follow add ${HTTPS/:swordfish/}#main --password-stdin
+        minictl follow add $HTTPS#main $ALLOW >../said 2>&1; prints first page
+        grep 'use --password-stdin' ../said
 
         stop_forge; code 1 minictl follow now shop >>../said 2>&1
         { minictl follow ls --format json; minictl follow logs shop; problems; } >>../said
@@ -191,63 +187,57 @@ fn a_password_for_https_is_shown_nowhere() {
 
 /// Nobody types anything on the server. The third push can't be built, the sixth ends at once, and
 /// the eighth never listens.
-const TEN_PUSHES: &str = r#"
-    create_forge; push v0; cp Dockerfile compose.yaml ..
-    minictl follow add $SSH#main --interval 1s $ALLOW; add_deploy_key
-    run_timer & timer=$!
-    eventually prints v0 page
-    (set +x; while [ ! -e ../end ]; do page 2>&1 || true; sleep 0.05; done) >../visits & visitor=$!
-
-    has_ended() { minictl follow ls --format '{{.Commit}} {{.Status}}' | grep -E "^$1 (deployed|failed)"; }
-    for number in 1 2 3 4 5 6 7 8 9 10; do
-        cp ../Dockerfile ../compose.yaml .
-        case $number in
-        3) echo 'RUN false' >>Dockerfile ;;
-        6) sed -i 's/httpd -f/httpd --wrong/' compose.yaml ;;
-        8) sed -i 's/httpd -f/httpd -p 81 -f/' compose.yaml ;;
-        *) good=v$number ;;
-        esac
-        push v$number; commit=$(git rev-parse --short=7 HEAD)
-        eventually has_ended $commit; has_ended $commit; [ $(page) = $good ]
-        if [ $good = v$number ]; then eventually minictl doctor; else eventually prints $commit problems; fi
-    done
-
-    touch ../end; wait $visitor; sort ../visits | uniq -c
-    code 1 grep -vxE 'v(0|1|2|4|5|7|9|10)' ../visits
-    kill $timer; minictl follow rm shop"#;
-
-#[test]
-fn the_visitors_of_a_project_see_none_of_three_broken_pushes() {
-    as_project(TEN_PUSHES);
-}
-
 #[test]
 fn the_visitors_of_a_stack_see_none_of_three_broken_pushes() {
-    as_stack(TEN_PUSHES);
+    in_cluster(
+        r#"
+        create_forge; push v0; cp Dockerfile compose.yaml ..
+        minictl follow add $SSH#main --interval 1s $ALLOW; add_deploy_key
+        eventually prints v0 page
+        (set +x; while [ ! -e ../end ]; do page 2>&1 || true; sleep 0.05; done) >../visits & visitor=$!
+
+        has_ended() { minictl follow ls --format '{{.Commit}} {{.Status}}' | grep -E "^$1 (deployed|failed)"; }
+        for number in 1 2 3 4 5 6 7 8 9 10; do
+            cp ../Dockerfile ../compose.yaml .
+            case $number in
+            3) echo 'RUN false' >>Dockerfile ;;
+            6) sed -i 's/httpd -f/httpd --wrong/' compose.yaml ;;
+            8) sed -i 's/httpd -f/httpd -p 81 -f/' compose.yaml ;;
+            *) good=v$number ;;
+            esac
+            push v$number; commit=$(git rev-parse --short=7 HEAD)
+            eventually has_ended $commit; has_ended $commit; [ $(page) = $good ]
+            if [ $good = v$number ]; then eventually minictl doctor; else eventually prints $commit problems; fi
+        done
+
+        touch ../end; wait $visitor; sort ../visits | uniq -c
+        code 1 grep -vxE 'v(0|1|2|4|5|7|9|10)' ../visits
+        minictl follow rm shop"#,
+    );
 }
 
 #[test]
-fn a_project_recovers_from_a_killed_check_and_from_a_full_disk() {
-    as_project(
+fn a_follower_recovers_from_a_killed_check_and_from_a_full_disk() {
+    with_https(
         r#"
         space=$MINI_DATA_ROOT/follow; mkdir -p $space; mount -t tmpfs -o size=4m none $space
-        create_forge; push first; minictl follow add $HTTPS#main
+        create_forge; push first; minictl follow add $HTTPS#main --interval 24h $ALLOW
 
-        echo 'RUN echo slow step && sleep 3' >>Dockerfile; push second
-        minictl follow now shop 2>../log &
-        eventually grep 'slow step' ../log; kill -9 $!
+        echo 'RUN sleep 3' >>Dockerfile; push second
+        minictl follow now shop &
+        eventually pgrep -xf 'sleep 3'; kill -9 $(pgrep -f 'internal [c]heck-branch'); wait $! || true
         minictl follow now shop; prints second page
 
-        head -c 200K /dev/urandom >large; push third; code 1 cat /dev/zero >$space/filler
-        refuses 'o space left' minictl follow now shop; prints second page
-        rm $space/filler; minictl follow now shop; prints third page
-        umount $space"#,
+        head -c 200K /dev/urandom >large; push third; code 1 cat /dev/zero >$space/shop/filler
+        refuses 'make room' minictl follow now shop; prints second page
+        rm $space/shop/filler; minictl follow now --force shop; prints third page
+        minictl follow rm shop; umount $space"#,
     );
 }
 
 #[test]
 fn the_commit_of_a_stack_has_only_the_rights_of_a_deploy_key() {
-    as_stack(
+    in_cluster(
         r#"
         create_forge; push first; cp Dockerfile compose.yaml ..
         minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key; minictl follow now shop
@@ -277,7 +267,7 @@ fn the_commit_of_a_stack_has_only_the_rights_of_a_deploy_key() {
 
 #[test]
 fn a_stack_that_is_stuck_gives_way_to_the_next_commit() {
-    as_stack(
+    in_cluster(
         r#"
         create_forge; push first
         minictl follow add $SSH#main --interval 1s $ALLOW; add_deploy_key; eventually prints first page
@@ -298,7 +288,7 @@ fn a_new_leader_finishes_the_commit_of_a_lost_one() {
         echo 'RUN sleep 5' >>Dockerfile; push second
         eventually prints deploying status; echo 'lose the leader'
         eventually prints deployed status; eventually prints second page"#;
-    let running = start(&cluster, ALLOWANCES, script);
+    let running = start(&cluster, script);
 
     let asked = wait::within(wait::timeout() * 4, || {
         running.stdout().contains("lose the leader").then_some(())

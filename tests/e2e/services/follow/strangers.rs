@@ -1,8 +1,6 @@
 //! What the authors of a commit and the Git server can do to the host that follows them.
 
-use tests::{Cluster, Host, wait};
-
-use super::{ALLOWANCES, as_project, as_stack, start};
+use super::{in_cluster, with_https};
 
 /// Follows the site as a stack. `try` pushes the changes as one commit, keeps the output of its
 /// deployment in `../log`, and undoes the changes.
@@ -18,23 +16,7 @@ const FOLLOWED: &str = r#"
 "#;
 
 fn as_followed_stack(script: &str) {
-    as_stack(&format!("{FOLLOWED}{script}"));
-}
-
-/// Runs a script on a manager whose daemon trusts the certificate of the forge.
-fn with_https(script: &str) {
-    let Some(mut host) = Host::start() else {
-        return;
-    };
-    host.set_env(
-        "GIT_SSL_CAINFO",
-        host.path("forge/cert.pem").display().to_string(),
-    );
-    let mut cluster = Cluster::up_on(host, 1, 0, &[]);
-    cluster.registry(&["node1"]);
-
-    let running = start(&cluster, ALLOWANCES, script);
-    println!("{}", running.wait_for(wait::timeout() * 8).ok().stdout);
+    in_cluster(&format!("{FOLLOWED}{script}"));
 }
 
 /// A commit may fail or succeed, but neither its log nor its task may have a marked file. These are
@@ -121,24 +103,8 @@ fn the_programs_that_read_a_commit_have_nothing_else() {
 }
 
 #[test]
-fn the_password_of_a_project_is_on_no_command_line() {
-    as_project(
-        r#"
-        create_forge; push first
-        minictl follow add $HTTPS#main --interval 24h 2>../warnings
-
-        kill -STOP $forge; minictl follow now shop & check=$!
-        eventually pgrep -f git-remote-http; ps -eww -o args >../commands; code 1 grep swordfish ../commands
-        kill -CONT $forge; wait $check
-
-        grep 'use --password-stdin' ../warnings
-        echo wrong | refuses 'refuses the password' minictl follow add ${HTTPS/:swordfish/}#main --password-stdin"#,
-    );
-}
-
-#[test]
 fn a_huge_commit_fails_and_leaves_the_leader_its_room() {
-    as_stack(&format!(
+    in_cluster(&format!(
         r#"
         space=$MINI_DATA_ROOT/follow; mkdir -p $space; mount -t tmpfs -o size=64m none $space
         {FOLLOWED}
@@ -209,45 +175,32 @@ fn a_build_obeys_the_quotas_of_its_stack() {
     );
 }
 
-/// Both branches call their images `base` and `shop`. While production builds its last service,
-/// staging is deployed from beginning to end.
+/// The name `base` is given to another image while the service after it is built.
 #[test]
-fn two_projects_run_the_images_that_they_have_built() {
-    as_project(
+fn a_project_runs_the_images_that_it_has_built() {
+    in_cluster(
         r#"
-        create_forge; cp compose.yaml ..; echo 'FROM base' >Dockerfile.app
-        printf "FROM $IMAGE\nARG SECONDS\nRUN sleep \$SECONDS || true\n" >Dockerfile.slow
+        echo mine >index.html; echo 'FROM base' >Dockerfile.app
+        printf "FROM $IMAGE\nRUN sleep 86400 || true\n" >Dockerfile.slow
         service='init: true, command: sleep 9999'
         cat >compose.yaml <<END
 services:
   base: {image: base, build: ., $service}
-  slow: {build: {dockerfile: Dockerfile.slow, args: {SECONDS: 0}}, depends_on: [base], $service}
+  slow: {build: {dockerfile: Dockerfile.slow}, depends_on: [base], $service}
   app: {image: shop, build: {dockerfile: Dockerfile.app}, depends_on: [slow], $service}
   worker: {image: shop, depends_on: [app], $service}
 END
-        push staging; git push -q origin main:staging
-        minictl follow add $HTTPS#main --name main --interval 24h; minictl follow add $HTTPS#staging --name staging --interval 24h
-        runs() { for service in base app worker; do prints $2 minictl compose -p $1 exec $service cat /srv/index.html; done; }
+        minictl up -d --build --local & up=$!; eventually pgrep -xf 'sleep 86400'
 
-        sed -i 's/SECONDS: 0/SECONDS: 86400/' compose.yaml; push production
-        minictl follow now main & main=$!; eventually pgrep -xf 'sleep 86400'
-        minictl follow now --force staging; pkill -KILL -xf 'sleep 86400'; wait $main
-        runs main production; runs staging staging
-        code 1 minictl image inspect shop; [ -z "$(minictl outdated --format '{{.Service}}' 2>&1)" ]
-
-        # A person's `up` names its images, as Compose does, and still runs its own.
-        sed -i 's/86400/86401/' compose.yaml; echo typed >index.html
-        minictl up -p typed -d --build & typed=$!; eventually pgrep -xf 'sleep 86401'
-        minictl tag $IMAGE base; pkill -KILL -xf 'sleep 86401'; wait $typed
-        runs typed typed; minictl image inspect shop
-
-        for name in main staging typed; do minictl down -p $name -t 0; done; cp ../compose.yaml ."#,
+        minictl tag $IMAGE base; pkill -KILL -xf 'sleep 86400'; wait $up
+        for service in base app worker; do prints mine minictl compose exec $service cat /srv/index.html; done
+        minictl image inspect shop; minictl down -t 0"#,
     );
 }
 
 #[test]
 fn a_stack_runs_the_image_that_it_has_built() {
-    as_stack(
+    in_cluster(
         r#"
         echo mine >index.html; printf "FROM cluster.local/shop-web\nRUN sleep 86400 || true\n" >Dockerfile.slow
         echo '  slow: {build: {dockerfile: Dockerfile.slow}, depends_on: [web], init: true, command: sleep 9999}' >>compose.yaml
@@ -260,14 +213,12 @@ fn a_stack_runs_the_image_that_it_has_built() {
 }
 
 #[test]
-fn a_project_on_a_manager_is_followed_only_when_that_is_asked_for() {
-    as_stack(
+fn a_project_is_not_followed() {
+    with_https(
         r#"
         create_forge; push first; minictl up -d --local
-        refuses 'would be root here' minictl follow add $HTTPS#main; [ -z "$(status)" ]
-        prints 'is root on this host' minictl follow add $HTTPS#main --local
-        refuses 'would be root here' minictl follow add $HTTPS#main --interval 1h
-        minictl follow rm shop; minictl down"#,
+        refuses 'compose adopt' minictl follow add $HTTPS#main $ALLOW; [ -z "$(status)" ]
+        minictl down"#,
     );
 }
 
@@ -289,7 +240,7 @@ fn a_server_keeps_its_host_key_and_a_build_controls_no_terminal() {
 
 #[test]
 fn a_stack_follows_a_repository_on_its_host() {
-    as_stack(
+    in_cluster(
         r#"
         create_forge; push first; git clone -q --bare . ../shop.git; chmod -R go= ../shop.git
         refuses 'readable by all users' minictl follow add $(realpath ../shop.git)#main --interval 24h $ALLOW

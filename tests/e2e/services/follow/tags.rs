@@ -1,9 +1,12 @@
 //! `minictl outdated`, and the automatic updates of `pull_policy`.
 
-use super::{as_project, as_stack};
+use super::in_cluster;
 
 /// `db` asks for updates, and `web` doesn't. Both are listed when their tag moves.
-const MOVED_TAG: &str = r#"
+#[test]
+fn a_stack_updates_the_service_that_has_asked_for_it() {
+    in_cluster(
+        r#"
     NAME=${IMAGE%/*}/db:17
     release() { printf 'FROM %s\nENV RELEASE=%s\nCMD %s' $IMAGE $1 "${2:-exec sleep 9999}" | minictl build -q -t $NAME --push -; }
     has() { prints RELEASE=$2 minictl compose exec -T $1 env; }
@@ -19,7 +22,6 @@ services:
 volumes: {data: {}}
 END
     release 1; minictl up -d --wait; [ -z "$(outdated)" ]
-    run_timer & timer=$!
 
     release 2; prints 'web by hand' outdated
     eventually has db 2; has web 1
@@ -31,16 +33,8 @@ END
     count=$(deployments); sleep 4; [ $(deployments) = $count ]
 
     release 4; eventually has db 4; eventually minictl doctor
-    kill $timer; minictl up -d --wait --pull always; has web 4; [ -z "$(outdated)" ]"#;
-
-#[test]
-fn a_project_updates_the_service_that_has_asked_for_it() {
-    as_project(MOVED_TAG);
-}
-
-#[test]
-fn a_stack_updates_the_service_that_has_asked_for_it() {
-    as_stack(MOVED_TAG);
+    minictl up -d --wait --pull always; has web 4; [ -z "$(outdated)" ]"#,
+    );
 }
 
 #[test]
@@ -69,7 +63,7 @@ END
         minictl follow rm shop; release 5; stays 4 followed
 
         minictl up -d --wait; eventually has 5; eventually minictl doctor"#;
-    as_stack(script);
+    in_cluster(script);
 }
 
 #[test]
@@ -80,8 +74,7 @@ fn a_tag_that_has_not_moved_costs_no_download_of_a_manifest() {
         minictl up -d; downloads=$(requests GET); heads=$(requests HEAD || true)
 
         minictl outdated; [ $(requests GET) = $downloads ]; [ $(requests HEAD) -gt $heads ]"#;
-    as_project(script);
-    as_stack(script);
+    in_cluster(script);
 }
 
 #[test]
@@ -96,7 +89,6 @@ fn the_key_of_a_follower_decrypts_its_files() {
         encrypt $(age-keygen | age-keygen -y); push second; refuses 'to its recipients' minictl follow now shop
         encrypt "$(minictl follow ls --format '{{.PublicKey}}')"; push third
         minictl follow now shop; prints PASSWORD=swordfish minictl compose exec web env
-        umount -l /usr/local/sbin; git rm -q secret.env; sed -i /env_file/d compose.yaml"#;
-    as_project(script);
-    as_stack(script);
+        umount -l /usr/local/sbin"#;
+    in_cluster(script);
 }

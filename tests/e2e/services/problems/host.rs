@@ -19,20 +19,11 @@ pub(super) fn case(kind: Kind) -> Plan {
             subject: "container blog-web-1",
             why: "blog",
             words: "its update was interrupted",
-            plant: r#"compose blog "expose: [80]"; minictl compose -p blog -f blog.yml up -d
-                compose blog "healthcheck: {test: test -e /srv/healthy, interval: 200ms, retries: 9999}"
-                minictl compose -p blog -f blog.yml up -d & until minictl ps | grep _blog-web-1; do sleep 0.1; done; kill -9 $!"#,
-            by_hand: "touch srv/healthy",
+            plant: r#"compose blog "stop_signal: SIGCONT, stop_grace_period: 1h"; minictl compose -p blog -f blog.yml up -d --local
+                compose blog "expose: [80]"
+                minictl compose -p blog -f blog.yml up -d & until minictl ps -a | grep _blog-web-1; do sleep 0.1; done; kill -9 $!"#,
+            by_hand: "minictl kill blog-web-1",
             has_command: true,
-        }),
-        Kind::Requests => Together(Case {
-            subject: "service shop/web",
-            why: "shop",
-            words: "most of its requests fail",
-            plant: r#"compose shop "ports: [{published: 8080, target: 80, mode: http}]"
-                minictl compose -p shop -f shop.yml up -d; break_page"#,
-            by_hand: "touch srv/cgi-bin/cured; visit; visit",
-            has_command: false,
         }),
         Kind::Port => Together(Case {
             subject: "container deaf",
@@ -41,38 +32,6 @@ pub(super) fn case(kind: Kind) -> Plan {
             plant: "minictl run -d --init --name deaf -p 8081:81 $IMAGE httpd -f -p 80",
             by_hand: "minictl exec -d deaf httpd -f -p 81",
             has_command: false,
-        }),
-        Kind::Site => Together(Case {
-            subject: "service late/web",
-            why: "late",
-            words: "port 8082 is already in use",
-            plant: r#"minictl run -d --init --name busy --network host $IMAGE httpd -f -p 8082
-                until curl -s 127.0.0.1:8082; do sleep 0.1; done
-                compose late "ports: [{published: 8082, target: 80, mode: http}]"
-                if minictl compose -p late -f late.yml up -d; then exit 1; fi"#,
-            by_hand: "minictl rm -f busy; until minictl compose -p late -f late.yml up -d; do sleep 0.5; done",
-            has_command: false,
-        }),
-        Kind::Certificate => Together(Case {
-            subject: "service safe/web",
-            why: "safe",
-            words: "certificate expires",
-            plant: r#"expiring_certificate; compose safe "$TLS" "$TLS_FILES"
-                minictl compose -p safe -f safe.yml up -d"#,
-            by_hand: "certificate 90; minictl compose -p safe -f safe.yml up -d",
-            has_command: false,
-        }),
-        Kind::Volume => Together(Case {
-            subject: "this host",
-            why: "db",
-            words: "its backup has failed",
-            plant: r#"echo "services: {web: {image: '$IMAGE', init: true, command: sleep 999, volumes: ['data:/data']}}" >db.yml
-                echo "volumes: {data: {x-backup: {repo: $PWD/backups, schedule: '0 0 1 1 *', secret: keys}}}" >>db.yml
-                echo "secrets: {keys: {content: RESTIC_PASSWORD=a}}" >>db.yml
-                minictl compose -p db -f db.yml up -d
-                if minictl volume backup db_data; then exit 1; fi"#,
-            by_hand: "mkdir backups",
-            has_command: true,
         }),
         Kind::Network => Alone(Case {
             subject: "this host",
@@ -130,14 +89,6 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "lab start node1",
             has_command: false,
         }),
-        Kind::Webhook => Alone(Case {
-            subject: "this host",
-            why: "node2",
-            words: "alerts are not delivered",
-            plant: "printf 500 >mode; if minictl alert test --local; then exit 1; fi",
-            by_hand: ": >mode",
-            has_command: false,
-        }),
         Kind::Unchecked => Alone(Case {
             subject: "this host",
             why: "node2",
@@ -146,7 +97,16 @@ pub(super) fn case(kind: Kind) -> Plan {
             by_hand: "rmdir $MINI_DATA_ROOT/networks/odd.json",
             has_command: false,
         }),
-        Kind::ClusterBackup
+        Kind::Requests
+        | Kind::Slow
+        | Kind::Site
+        | Kind::Certificate
+        | Kind::Maintenance
+        | Kind::Volume
+        | Kind::Webhook
+        | Kind::Follow
+        | Kind::Outdated
+        | Kind::ClusterBackup
         | Kind::ExposedKey
         | Kind::Job
         | Kind::Redundancy
@@ -156,9 +116,7 @@ pub(super) fn case(kind: Kind) -> Plan {
         Kind::Quorum => {
             Excused("it is on a host's list only while the dashboard has no leader to follow")
         }
-        Kind::Maintenance => Excused("it is a notice; see services/everyday"),
-        Kind::Follow | Kind::Outdated => Excused("they need a forge or a tag; see services/follow"),
-        Kind::Slow | Kind::Incident => Excused("they need a history; see services/history.rs"),
+        Kind::Incident => Excused("it needs a history; see services/history.rs"),
         Kind::Starting | Kind::Stopped | Kind::Detail => {
             Excused("notices are not in every view; see host/why.rs")
         }

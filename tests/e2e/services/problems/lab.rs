@@ -52,8 +52,9 @@ const TLS: &str = "ports: [{published: 8443, target: 80, mode: http}], deploy: {
 const TLS_FILES: &str = "secrets: {cert: {file: cert.pem}, key: {file: key.pem}}";
 
 pub(super) struct Lab {
-    // It runs on a node, so it has to end before the cluster does.
-    hook: Running,
+    /// The receiver of alerts, which only a cluster sends. It runs on a node, so it has to end
+    /// before the cluster does.
+    hook: Option<Running>,
     cluster: Cluster,
     /// The node on which the views are looked at.
     node: &'static str,
@@ -82,14 +83,15 @@ impl Lab {
         });
         cluster.host().write_file("srv/cgi-bin/page", PAGE);
         let lab = Lab {
-            hook: webhook(cluster.host(), cluster.command(node, "python3")),
+            hook: (!is_host).then(|| webhook(cluster.host(), cluster.command(node, "python3"))),
             cluster,
             node,
             is_host,
         };
         lab.run("chmod +x srv/cgi-bin/page; minictl pull -q $IMAGE");
-        lab.minictl(&format!("{SET} --after 0 {}", lab.alert_scope()))
-            .ok();
+        if lab.hook.is_some() {
+            lab.minictl(&format!("{SET} --after 0")).ok();
+        }
         Some(lab)
     }
 
@@ -167,10 +169,11 @@ impl Lab {
             )
         });
         // A webhook can't be told that it fails.
-        if kind != Kind::Webhook {
+        if let Some(hook) = &self.hook
+            && kind != Kind::Webhook
+        {
             self.wait(&format!("the webhook gets {kind}"), || {
-                self.check_alerts();
-                let received = self.hook.stdout();
+                let received = hook.stdout();
                 let messages = received
                     .lines()
                     .filter_map(|line| line.parse::<Value>().ok());
@@ -192,14 +195,16 @@ impl Lab {
     #[track_caller]
     pub(super) fn wait_until_well(&self) {
         self.wait("the problems end", || {
-            self.check_alerts();
             let doctor = self.minictl("doctor");
             check(doctor.code == 0, &doctor)?;
             let dashboard = self.minictl("ui");
             check(dashboard.stdout.contains("All is well"), &dashboard)?;
             let metrics = self.problem_metrics();
             check(metrics.is_empty(), &metrics.join("\n"))?;
-            let alerts = self.minictl(&format!("alert status {}", self.alert_scope()));
+            if self.hook.is_none() {
+                return Ok(());
+            }
+            let alerts = self.minictl("alert status");
             check(
                 alerts.code == 0 && !alerts.stdout.contains(": firing"),
                 &alerts,
@@ -227,18 +232,6 @@ impl Lab {
             .lines();
         lines.retain(|line| line.starts_with(name));
         lines
-    }
-
-    fn alert_scope(&self) -> &'static str {
-        if self.is_host { "--local" } else { "" }
-    }
-
-    /// Does what the timer of a host does. A leader checks by itself.
-    fn check_alerts(&self) {
-        if self.is_host {
-            // `alert status` shows a failure.
-            self.minictl("alert check");
-        }
     }
 
     /// Repeats a probe until it succeeds. Its error is what it has seen instead.

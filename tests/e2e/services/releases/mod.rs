@@ -1,4 +1,4 @@
-//! A rollback returns the code, and with `--with-data` the data too, in a project and in a stack.
+//! A rollback returns the code, and with `--with-data` the data too.
 
 mod whole;
 
@@ -29,18 +29,15 @@ const FUNCTIONS: &str = r#"
     open_shop() { up; sql "insert into orders (note) values ('a'), ('b'), ('c')"; }
 "#;
 
-/// Runs a script beside a compose file, in a cluster with this many nodes, or as a project for 0.
+/// Runs a script beside a compose file, in a cluster with this many nodes.
 fn check(nodes: usize, file: &str, script: &str) {
-    let Some(mut cluster) = Cluster::start(1, nodes.saturating_sub(1)) else {
+    let Some(mut cluster) = Cluster::start(1, nodes - 1) else {
         return;
     };
-    let registry = cluster.registry(&["node1", "node2"][..nodes.max(1)]);
+    let registry = cluster.registry(&["node1", "node2"][..nodes]);
     registry.serve("redis");
     for number in ["1", "2", "3"] {
         registry.push("databases", number, &version(number));
-    }
-    if nodes == 0 {
-        cluster.on("node1", "cluster leave --force").ok();
     }
     cluster.host().write_file("shop/compose.yaml", file);
     cluster
@@ -53,39 +50,36 @@ fn check(nodes: usize, file: &str, script: &str) {
     Running::start(command).wait_for(wait::timeout() * 8).ok();
 }
 
-const DROPPED_COLUMN: &str = r#"
-    open_shop; up; has_snapshots 0; runs=$(sql 'select count(*) from runs')
-    export APP=2; code 2 minictl compose plan >../plan; grep snapshot ../plan
-    up; sql 'insert into orders default values'; prints 'v2: 4 orders' page
-
-    for attempt in 1 2; do refuses '--to 1 --with-data' minictl compose rollback; done
-    [ $(sql 'select count(*) from runs') = $((runs + 1)) ]
-    refuses 'shop_pgdata gives up all writes since' minictl compose rollback --with-data
-    prints 'v2: 4 orders' page
-
-    echo y | minictl compose rollback --with-data; prints 'v1: 3 orders' page
-    [ $(sql 'select count(*) from runs') = $runs ]
-    sql "insert into orders (note) values ('d'), ('e')"
-    minictl compose rollback --with-data --yes; minictl compose rollback; prints 'v1: 5 orders' page
-
-    # The writes that were given up are kept, and can be read as the guide says.
-    minictl up -d --wait -p rescue db; minictl down -p rescue
-    minictl volume restore --from shop_pgdata --only rescue_pgdata $(snapshots before-restore)
-    minictl up -d --wait -p rescue db
-    prints 4 minictl compose -p rescue exec db psql -Atc 'select count(*) from orders'
-    minictl down -p rescue --volumes
-    minictl compose rollback --to 2 --with-data --yes; prints 'v2: 4 orders' page
-    APP=3 up; minictl compose rollback; prints 'v2: 4 orders' page
-    prints 'and the older ones' minictl compose rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#;
-
-#[test]
-fn a_project_gets_a_dropped_column_back() {
-    check(0, SHOP, DROPPED_COLUMN);
-}
-
 #[test]
 fn a_stack_gets_a_dropped_column_back() {
-    check(1, SHOP, DROPPED_COLUMN);
+    check(
+        1,
+        SHOP,
+        r#"
+        open_shop; up; has_snapshots 0; runs=$(sql 'select count(*) from runs')
+        export APP=2; code 2 minictl compose plan >../plan; grep snapshot ../plan
+        up; sql 'insert into orders default values'; prints 'v2: 4 orders' page
+
+        for attempt in 1 2; do refuses '--to 1 --with-data' minictl compose rollback; done
+        [ $(sql 'select count(*) from runs') = $((runs + 1)) ]
+        refuses 'shop_pgdata gives up all writes since' minictl compose rollback --with-data
+        prints 'v2: 4 orders' page
+
+        echo y | minictl compose rollback --with-data; prints 'v1: 3 orders' page
+        [ $(sql 'select count(*) from runs') = $runs ]
+        sql "insert into orders (note) values ('d'), ('e')"
+        minictl compose rollback --with-data --yes; minictl compose rollback; prints 'v1: 5 orders' page
+
+        # The writes that were given up are kept, and can be read as the guide says.
+        minictl up -d --wait -p rescue db; minictl down -p rescue
+        minictl volume restore --from shop_pgdata --only rescue_pgdata $(snapshots before-restore)
+        minictl up -d --wait -p rescue db
+        prints 4 minictl compose -p rescue exec db psql -Atc 'select count(*) from orders'
+        minictl down -p rescue --volumes
+        minictl compose rollback --to 2 --with-data --yes; prints 'v2: 4 orders' page
+        APP=3 up; minictl compose rollback; prints 'v2: 4 orders' page
+        prints 'and the older ones' minictl compose rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#,
+    );
 }
 
 #[test]
@@ -203,53 +197,47 @@ volumes: {data: }";
 }
 
 /// The old `web` runs all the time, and answers with errors.
-const RETRIED_MIGRATION: &str = r#"
-    open_shop
-    for attempt in 1 2 3 4; do APP=2 FAULT=migration refuses --with-data up; done
-    eventually has_snapshots 3
-    refuses 'answers with errors' minictl compose rollback
-
-    minictl compose rollback --with-data --yes >../log 2>&1 &
-    eventually grep -E 'Stopped|deploying' ../log; kill -9 $! || true
-    minictl compose rollback --with-data --yes; prints 'v1: 3 orders' page"#;
-
-#[test]
-fn a_project_returns_to_before_the_first_attempt_of_a_migration() {
-    let restart = "minictl compose stop; minictl compose start; eventually prints 'v1: 3' page";
-    check(0, SHOP, &format!("{RETRIED_MIGRATION}\n{restart}"));
-}
-
 #[test]
 fn a_stack_returns_to_before_the_first_attempt_of_a_migration() {
     let as_job = SHOP.replace(
         "restart: \"no\"",
         "deploy: {mode: replicated-job, restart_policy: {condition: none}}",
     );
-    check(1, &as_job, RETRIED_MIGRATION);
-}
+    check(
+        1,
+        &as_job,
+        r#"
+        open_shop
+        for attempt in 1 2 3 4; do APP=2 FAULT=migration refuses --with-data up; done
+        eventually has_snapshots 3
+        refuses 'answers with errors' minictl compose rollback
 
-const NEW_FORMAT: &str = r#"
-    fill_cache
-    DB=2 up; redis -n 1 set key second
-    refuses --with-data minictl compose rollback
-    minictl compose rollback --with-data --yes; prints first redis get key
-
-    DB=2 CHECK='redis-cli -n 1 set key second; false' refuses --with-data up
-    minictl compose rollback --with-data --yes; prints first redis get key
-
-    DB=2 up; minictl volume rm-snapshot shop_data $(snapshots before-release)
-    refuses 'has expired' minictl compose rollback --with-data --yes
-    DB=3 SNAPSHOTS=false up; has_snapshots 0
-    refuses 'no snapshot was taken' minictl compose rollback --with-data --yes"#;
-
-#[test]
-fn a_project_gets_the_files_of_its_old_database_back() {
-    check(0, CACHE, NEW_FORMAT);
+        minictl compose rollback --with-data --yes >../log 2>&1 &
+        eventually grep -E 'Stopped|deploying' ../log; kill -9 $! || true
+        minictl compose rollback --with-data --yes; prints 'v1: 3 orders' page
+        minictl compose stop; minictl compose start; eventually prints 'v1: 3' page"#,
+    );
 }
 
 #[test]
 fn a_stack_gets_the_files_of_its_old_database_back() {
-    check(1, CACHE, NEW_FORMAT);
+    check(
+        1,
+        CACHE,
+        r#"
+        fill_cache
+        DB=2 up; redis -n 1 set key second
+        refuses --with-data minictl compose rollback
+        minictl compose rollback --with-data --yes; prints first redis get key
+
+        DB=2 CHECK='redis-cli -n 1 set key second; false' refuses --with-data up
+        minictl compose rollback --with-data --yes; prints first redis get key
+
+        DB=2 up; minictl volume rm-snapshot shop_data $(snapshots before-release)
+        refuses 'has expired' minictl compose rollback --with-data --yes
+        DB=3 SNAPSHOTS=false up; has_snapshots 0
+        refuses 'no snapshot was taken' minictl compose rollback --with-data --yes"#,
+    );
 }
 
 #[test]
@@ -270,12 +258,16 @@ fn a_release_without_room_is_refused_and_a_rollback_needs_none() {
         mkdir -p $volumes; mount -t tmpfs -o size=100m none $volumes; trap "umount -l $volumes" EXIT
         fill() { minictl compose exec db sh -c "head -c $1 /dev/urandom >/data/large"; }
         fill_cache; fill 60M
-        DB=2 refuses 'no room' minictl compose plan; DB=2 refuses 'no room' up
+        DB=2 eventually refuses 'no room' minictl compose plan; DB=2 refuses 'no room' up
         prints VERSION=1 minictl compose exec db env
 
-        fill 40M; DB=2 up; fill 40M; DB=3 up; has_snapshots 1; redis set key second
+        fill 40M; DB=2 eventually refuses 'snapshot of volume shop_data' eval 'minictl compose plan 2>/dev/null'
+        DB=2 up; fill 40M
+
+        # The older snapshot makes room, once the node has reported that there is none.
+        DB=3 eventually up; has_snapshots 1; redis set key second
         minictl compose rollback --with-data --yes; prints first redis get key"#;
-    check(0, CACHE, script);
+    check(1, CACHE, script);
 }
 
 #[test]
@@ -296,31 +288,17 @@ fn a_full_disk_neither_stops_the_release_of_another_service_nor_a_rollback() {
     check(1, &CACHE.replace("services:", web), script);
 }
 
-const TOO_LATE: &str = "
-    APP=2 SNAPSHOTS=false up; APP=3 up
-    refuses 'was released without one' minictl compose rollback --to 1 --with-data --yes";
-
-#[test]
-fn a_project_keeps_its_way_back_after_a_killed_rollback_and_a_migration_by_hand() {
-    let script = r#"
-    back() { minictl compose rollback --to 1 --with-data --yes; prints 1 minictl compose exec web cat /data/schema; }
-    up; APP=2 minictl compose run --rm -T migrate; APP=2 up; back
-
-    APP=2 up; mkfifo ../progress; minictl compose rollback --with-data --yes 2>../progress &
-    grep -m 1 Restored ../progress; kill -9 $! || true
-    minictl ps -a --format '{{.Image}}' >../images; code 1 grep databases:2 ../images
-    APP=2 up; back"#;
-    check(0, NOTES, &format!("{script}{TOO_LATE}"));
-}
-
 #[test]
 fn a_stack_that_shares_its_volume_with_its_migration_starts_in_order() {
     let script = r#"
     up; eventually minictl volume snapshot --name first shop_data; APP=2 up
     refuses --with-data minictl compose rollback; APP=2 up
     minictl volume restore shop_data first; minictl compose exec web test ! -e /data/misfit
-    minictl compose rollback --to 1 --with-data --yes"#;
-    check(1, NOTES, &format!("{script}{TOO_LATE}"));
+    minictl compose rollback --to 1 --with-data --yes
+
+    APP=2 SNAPSHOTS=false up; APP=3 up
+    refuses 'was released without one' minictl compose rollback --to 1 --with-data --yes"#;
+    check(1, NOTES, script);
 }
 
 #[test]
@@ -331,27 +309,19 @@ fn a_reverted_file_is_told_the_deployment_that_has_its_data() {
     let never_back =
         "'[ $$(cat /data/schema || echo 0) -le $$VERSION ] && echo $$VERSION >/data/schema'";
     let file = NOTES.replace("'sleep 2; echo $$VERSION >/data/schema'", never_back);
-    for nodes in [0, 1] {
-        check(nodes, &file, script);
-    }
+    check(1, &file, script);
 }
 
 #[test]
 fn a_migration_that_fails_late_fails_its_deployment_although_nothing_else_changes() {
-    for (nodes, code, status) in [(0, 1, "failed"), (1, 3, "'rolled back'")] {
-        let script = format!(
-            "up; sed -i 's/sleep 2;/sleep 6; exit 7;/' compose.yaml
-            code {code} minictl up -d --wait migrate; prints {status} minictl compose history"
-        );
-        check(nodes, NOTES, &script);
-    }
+    let script = "up; sed -i 's/sleep 2;/sleep 6; exit 7;/' compose.yaml
+    code 3 minictl up -d --wait migrate; prints 'rolled back' minictl compose history";
+    check(1, NOTES, script);
 }
 
 #[test]
 fn a_plan_names_a_folder_that_gets_no_snapshot() {
     let script = "mkdir ../notes; export DATA=$(realpath ../notes)
     up; APP=2 refuses '/notes gets no snapshot' minictl compose plan";
-    for nodes in [0, 1] {
-        check(nodes, &NOTES.replace("data:/data", "$DATA:/data"), script);
-    }
+    check(1, &NOTES.replace("data:/data", "$DATA:/data"), script);
 }

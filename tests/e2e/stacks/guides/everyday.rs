@@ -1,4 +1,4 @@
-//! "Everyday tasks", with PostgreSQL, for a project and for a stack.
+//! "Everyday tasks", with PostgreSQL, on a server that begins in no cluster.
 
 use tests::databases::{self, IMAGE, programs};
 use tests::sshd::SshLab;
@@ -58,16 +58,7 @@ const PROGRAMS: [(&str, &str); 3] = [
 ];
 
 #[test]
-fn everyday_tasks_work_for_a_project() {
-    follow_the_guide(false);
-}
-
-#[test]
 fn everyday_tasks_work_for_a_stack() {
-    follow_the_guide(true);
-}
-
-fn follow_the_guide(is_cluster: bool) {
     let Some(host) = Host::start() else { return };
     let mut cluster = Cluster::up_on(host, 4, 0, &["--no-cluster"]);
     let registry = cluster.registry(&["node1", "node2"]);
@@ -88,9 +79,6 @@ fn follow_the_guide(is_cluster: bool) {
     let in_shop = |script: &str| on_laptop(&cluster, &format!("cd shop\n{script}"));
     let section = |heading| commands("everyday.md", heading);
 
-    if is_cluster {
-        in_shop("minictl cluster init");
-    }
     in_shop("mkdir -p ../backups/{shop,staging}; chmod +x app/*; minictl up -d --wait");
     in_shop(&section("A console"));
     in_shop(&format!("export VERSION=2\n{}", section("A migration"))).has("there are changes");
@@ -115,9 +103,7 @@ fn follow_the_guide(is_cluster: bool) {
     in_shop(&section("A secret"));
     in_shop("prints $(cat api_key) minictl compose exec web cat /run/secrets/api_key");
 
-    if is_cluster {
-        in_shop(&section("A new server"));
-        in_shop("prints node2 minictl node ls; [ $(minictl compose ps -q web | wc -l) = 2 ]");
-    }
+    in_shop(&section("A new server"));
+    in_shop("prints node2 minictl node ls; [ $(minictl compose ps -q web | wc -l) = 2 ]");
     in_shop("minictl down --volumes");
 }

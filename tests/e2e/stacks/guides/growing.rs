@@ -9,7 +9,7 @@ use tests::{Cluster, Host, Running};
 
 use super::{LAPTOP, SERVERS, commands, on_laptop};
 
-const PROJECTS: [(&str, &str); 3] = [
+const APPLICATIONS: [(&str, &str); 3] = [
     ("blog", include_str!("blog.yaml")),
     ("git", include_str!("git.yaml")),
     ("notes", include_str!("notes.yaml")),
@@ -38,8 +38,10 @@ const SITES: &str = r#"
     rows_notes() { minictl compose -p notes exec web grep -c note /data/notes; }
     serial() { curl --connect-to ::$2: -o /dev/null -w '%{certs}' https://$1.test | sed -n '0,/^Serial Number:/s//serial /p'; }"#;
 
+/// `notes` begins as a project.
 const INSTALLATION: &str = r#"
-    for site in blog git notes; do (cd $site; minictl up -d --wait); done
+    for site in blog git; do (cd $site; minictl up -d --wait); done
+    (cd notes; minictl up -d --wait --local; minictl compose exec web sh -c 'echo kept >/data/first')
     curl 'https://blog.test/wp-admin/install.php?step=2' -o installed \
         -d 'weblog_title=Blog&user_name=admin&admin_password=long-password&admin_password2=long-password&admin_email=admin@example.org'
     curl -o /dev/null https://git.test
@@ -58,14 +60,14 @@ const VISITOR: &str = r#"
     done"#;
 
 #[test]
-fn three_projects_become_stacks_on_three_servers() {
+fn three_applications_spread_from_one_server_to_three() {
     let Some(host) = Host::start() else { return };
     let mut cluster = Cluster::up_on(host, 4, 0, &["--no-cluster"]);
     let registry = cluster.registry(&SERVERS.map(|(name, _)| name));
     registry.push("databases", "latest", &databases::image());
     let _servers = SshLab::start(&cluster, LAPTOP, &SERVERS);
     let acme = start_authority(&cluster);
-    write_projects(cluster.host());
+    write_applications(cluster.host());
     let root = cluster.host().path("acme/root.pem");
     let functions = format!("ROOT={root:?}\n{SITES}");
     let typed = |script: &str| on_laptop(&cluster, &format!("{functions}\n{script}"));
@@ -76,8 +78,13 @@ fn three_projects_become_stacks_on_three_servers() {
     };
 
     typed(&format!("minictl {}\n{INSTALLATION}", acme.settings));
-    let serials = PROJECTS.map(|(site, _)| ask(&format!("serial {site} {site}.test")));
-    let visitors = PROJECTS.map(|(site, _)| {
+    typed(&commands("growing.md", "Make a stack of a project"));
+    assert_eq!(
+        ask("minictl compose -p notes exec web cat /data/first"),
+        "kept"
+    );
+    let serials = APPLICATIONS.map(|(site, _)| ask(&format!("serial {site} {site}.test")));
+    let visitors = APPLICATIONS.map(|(site, _)| {
         let directory = cluster.host().directory();
         let mut command = cluster.command(LAPTOP, "bash");
         let script = format!("cd {directory:?}; {functions}\n{VISITOR}");
@@ -85,19 +92,19 @@ fn three_projects_become_stacks_on_three_servers() {
         Running::start(command)
     });
 
-    let steps = [
-        "1. Make a cluster",
-        "2. Make a stack of each project",
-        "3. Use the other servers",
-    ];
-    let steps = steps.map(|heading| commands("growing.md", heading));
-    typed(&format!("unset MINI_HOST\n{}", steps.join("\n")));
+    let tasks = "minictl ps -q --filter is-task=true | sort";
+    let before = ask(tasks);
+    let add_servers = commands("growing.md", "1. Add servers");
+    typed(&format!("unset MINI_HOST\n{add_servers}"));
+    assert_eq!(ask(tasks), before, "no task is restarted");
+
+    typed(&commands("growing.md", "2. Use them"));
     cluster.host().write_file("enough", "");
     for visitor in visitors {
         visitor.wait().ok();
     }
 
-    for (((site, _), serial), (node, _)) in PROJECTS.iter().zip(serials).zip(SERVERS) {
+    for (((site, _), serial), (node, _)) in APPLICATIONS.iter().zip(serials).zip(SERVERS) {
         let log = fs::read_to_string(cluster.host().path(format!("{site}.log"))).unwrap();
         let results = log.lines().filter_map(|line| line.split_once(' '));
         let longest = results.filter_map(|(_, seconds)| seconds.parse::<u32>().ok());
@@ -108,8 +115,8 @@ fn three_projects_become_stacks_on_three_servers() {
             "{site}: {acknowledged} writes, {failed} failed, {rows} rows, longest wait {} s, {serial}",
             longest.max().unwrap()
         );
-        // A request that is cut off by one of the two stops may have written its row.
-        assert!(failed <= 2, "{site}");
+        // A request that is cut off by the move may have written its row.
+        assert!(failed <= usize::from(node != "node1"), "{site}");
         assert!(
             (acknowledged..=acknowledged + failed).contains(&rows),
             "{site}"
@@ -139,13 +146,13 @@ fn start_authority(cluster: &Cluster) -> AcmeServer {
     AcmeServer::start(on_laptop, host.path("acme"), "pebble", &[life])
 }
 
-fn write_projects(host: &Host) {
+fn write_applications(host: &Host) {
     let variables = format!(
         "IMAGE={IMAGE}\nPROGRAMS={}/usr:/usr:ro\nGITEA={}",
         set_up("applications"),
         set_up("conda gitea 1.25.5")
     );
-    for (name, file) in PROJECTS {
+    for (name, file) in APPLICATIONS {
         host.write_file(&format!("{name}/compose.yaml"), file);
         host.write_file(&format!("{name}/.env"), &variables);
     }

@@ -62,8 +62,6 @@ pub enum Action {
     ProjectUp(String, Node, File),
     /// `compose run` of the service `tool`.
     ProjectRun(String, Node, File),
-    /// `compose rollback` of the project with this name.
-    ProjectRollback(String, Node, File),
     /// `compose run` in a stack.
     StackRun {
         /// The name of the stack.

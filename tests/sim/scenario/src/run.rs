@@ -151,7 +151,6 @@ impl Operator {
             Verb::Start => Action::Start(name, file.writer),
             Verb::ProjectUp => Action::ProjectUp(name, running?, file),
             Verb::ProjectRun => Action::ProjectRun(name, running?, file),
-            Verb::ProjectRollback => Action::ProjectRollback(name, running?, file),
             Verb::StackRun => Action::StackRun {
                 stack: name,
                 service: file.writer,

@@ -22,7 +22,6 @@ pub(crate) enum Verb {
     ProjectUp,
     /// Runs a one-off command that depends on the service with the volume.
     ProjectRun,
-    ProjectRollback,
     /// Runs a one-off command with the settings of the stack's service that has the volume.
     StackRun,
     Restart,
@@ -155,7 +154,6 @@ pub(crate) const VERBS: &[Entry] = {
         entry(Verb::Start, "start", Name, (10, 10), &["compose start"]),
         entry(Verb::ProjectUp, "project-up", NamePlaceAndEdits, (0, 6), &["compose up"]),
         entry(Verb::ProjectRun, "project-run", NamePlaceAndEdits, (0, 4), &["compose run"]),
-        entry(Verb::ProjectRollback, "project-rollback", NamePlaceAndEdits, (0, 3), &["compose rollback"]),
         entry(Verb::StackRun, "stack-run", Name, (0, 4), &["compose run"]),
         entry(Verb::Restart, "restart", Name, (0, 3), &["compose restart"]),
         entry(Verb::Run, "run", Nothing, (2, 2), &["run"]),

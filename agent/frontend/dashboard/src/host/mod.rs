@@ -151,18 +151,10 @@ impl Host {
         let engine = &self.0.engine;
         let mut named = engine.volumes().list()?;
         named.retain(|volume| volume.anonymous_of.is_none());
-        let summary = |volume| {
-            // A schedule that can't be read is among the problems.
-            let scheduled = engine.backups().scheduled(volume).ok().flatten();
-            let problems = engine.backups().problems(volume);
-            summaries::volume(
-                volume,
-                scheduled.map(|known| known.history),
-                &problems,
-                containers,
-            )
-        };
-        let volumes = named.iter().map(summary).collect();
+        let volumes = named
+            .iter()
+            .map(|volume| summaries::volume(volume, containers))
+            .collect();
         let mut meters = lock(&self.0.meters);
         meters.usage = meters.host.read(engine.config());
         meters.volumes = volumes;

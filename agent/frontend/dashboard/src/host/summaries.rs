@@ -13,7 +13,6 @@ use engine::{
     Status, Volume,
 };
 use recorder::HOST_ID;
-use safeguards::backup::{History, Verification};
 use spec::Timestamp;
 
 /// The project and the service of a container. Labels that it only has from its image don't count.
@@ -63,8 +62,6 @@ pub(super) fn overview(
                 ..ServiceSummary::default()
             });
             service.wanted += 1;
-            // Only the containers of `minictl up` have a release, and only their project a history.
-            service.can_roll_back |= container.record.spec.release.is_some();
             service.running += u64::from(container.state.status == Status::Running);
         }
     }
@@ -94,20 +91,11 @@ pub(super) fn overview(
 }
 
 /// Summarizes a volume. It has a history of `backups` if these are scheduled.
-pub(super) fn volume(
-    volume: &Volume,
-    backups: Option<History>,
-    problems: &[Problem],
-    containers: &[Container],
-) -> VolumeSummary {
+pub(super) fn volume(volume: &Volume, containers: &[Container]) -> VolumeSummary {
     let mounts_it = |container: &&Container| {
         let mut kinds = container.record.mounts.iter().map(|mount| &mount.kind);
         kinds.any(|kind| matches!(kind, MountKind::Volume { name, .. } if *name == volume.name))
     };
-    let problems: Vec<String> = problems.iter().map(Problem::to_string).collect();
-    let has_backups = backups.is_some();
-    let backups = backups.unwrap_or_default();
-    let time_of = |proof: Option<Verification>| proof.map_or(0, |proof| proof.at.as_millis());
     VolumeSummary {
         // No service or container has a colon in its ID.
         id: format!("volume:{}", volume.name),
@@ -117,12 +105,6 @@ pub(super) fn volume(
             .filter(mounts_it)
             .map(|user| user.name().to_owned())
             .collect(),
-        has_backups,
-        backup_ms: Timestamp::to_field(backups.last_good),
-        verified_ms: time_of(backups.verified),
-        drilled_ms: time_of(backups.drilled),
-        status: problems.join("; "),
-        problems,
         ..VolumeSummary::default()
     }
 }

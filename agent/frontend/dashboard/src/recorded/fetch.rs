@@ -82,7 +82,7 @@ pub(crate) async fn plots_of(
     plots.retain(|plot| plot.values().next().is_some());
     let mut notes = warnings(&reply);
     if plots.is_empty() {
-        notes.push("nothing is recorded for this time yet; usage is sampled every 10 seconds while minid runs, or while the host serves a site".to_owned());
+        notes.push("nothing is recorded for this time yet; usage is sampled every 10 seconds while minid runs".to_owned());
     } else if matches!(subject, Subject::Task(_))
         && scope.services.iter().any(|name| !name.starts_with('/'))
     {

@@ -69,13 +69,13 @@ pub(super) async fn stop(call: Call) -> Result<Response> {
     let status = call.blocking(move |engine, name| {
         let container = engine.containers().get(name)?;
         // Even if it has just exited: its restart policy must not start it again.
-        let losses = match &signal {
+        let loss = match &signal {
             Some(signal) => engine
                 .containers()
                 .stop_with(container.id(), signal, timeout)?,
             None => engine.containers().stop(container.id(), timeout)?,
         };
-        log_losses(container.name(), &losses);
+        log_loss(container.name(), loss);
 
         // A start may have been under way. With `--rm`, the container is gone then.
         let has_not_run = || {
@@ -96,21 +96,18 @@ pub(super) async fn restart(call: Call) -> Result<Response> {
     let timeout = call.query.number("t")?;
     let signal = call.query.text("signal").map(str::to_owned);
     change(&call, move |engine, name| {
-        sites::await_transfers(engine, name, timeout, || {
-            tracing::info!("container {name} {}", safeguards::stop::AWAITS_TRANSFERS);
-        });
-        let losses = engine
+        let loss = engine
             .containers()
             .restart(name, signal.as_deref(), timeout)?;
-        log_losses(name, &losses);
+        log_loss(name, loss);
         Ok(())
     })
     .await
 }
 
 /// Docker's responses to a stop have no place for a warning.
-fn log_losses(name: &str, losses: &[safeguards::stop::Loss]) {
-    for loss in losses {
+fn log_loss(name: &str, loss: Option<safeguards::stop::Loss>) {
+    if let Some(loss) = loss {
         tracing::warn!("container {name} {loss}");
     }
 }

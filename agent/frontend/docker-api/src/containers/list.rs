@@ -1,17 +1,15 @@
 //! Listing and inspecting containers.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use engine::docker::filter::ContainerFilter;
 use engine::docker::links::Links;
-use engine::docker::{REPLACES_LABEL, inspect, status};
+use engine::docker::{inspect, status};
 use engine::{Container, Engine};
 use http::StatusCode;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::container_cache::Listed;
 use crate::error::Result;
 use crate::http::{ApiVersion, Call, Response, response};
 
@@ -37,7 +35,7 @@ pub(super) async fn list(call: Call) -> Result<Response> {
         let mut chosen = state.containers.list(engine, &state.events)?;
         let links = Links::of(chosen.iter().map(|one| &one.container));
         if !all {
-            keep_serving(&mut chosen);
+            chosen.retain(|one| one.container.is_active());
         }
         chosen.retain(|one| filter.matches(&one.container));
         chosen.truncate(limit.unwrap_or(usize::MAX));
@@ -57,17 +55,6 @@ pub(super) async fn list(call: Call) -> Result<Response> {
         Ok(response::with_body(StatusCode::OK, response::JSON, body))
     })
     .await
-}
-
-/// Keeps the running containers. Of the two that run during an update, it keeps the one that has
-/// the names and ports, because proxies such as Traefik send requests to all that are listed.
-fn keep_serving(listed: &mut Vec<Arc<Listed>>) {
-    listed.retain(|one| one.container.is_active() && one.container.record.spec.replaces.is_none());
-    let replaced: BTreeSet<String> = listed
-        .iter()
-        .filter_map(|one| one.container.record.labels.get(REPLACES_LABEL).cloned())
-        .collect();
-    listed.retain(|one| !replaced.contains(one.container.id()) && !one.container.is_retired());
 }
 
 pub(super) async fn inspect(call: Call) -> Result<Response> {

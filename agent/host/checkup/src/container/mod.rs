@@ -286,27 +286,18 @@ fn unreached_ports(facts: &Facts<'_>, now: Timestamp) -> Vec<Problem> {
     )
 }
 
-/// Returns the ports of a container to which the host or its ingress forwards.
+/// Returns the ports of a container to which the host forwards.
 pub(crate) fn published_ports(container: &Container) -> BTreeSet<Port> {
     let mappings = container.published_ports();
-    let published = mappings.map(|mapping| Port {
-        transport: match mapping.protocol {
-            Protocol::Tcp => Transport::Tcp,
-            Protocol::Udp => Transport::Udp,
-        },
-        number: mapping.container_port,
-    });
-    let of_site = container
-        .record
-        .spec
-        .http
-        .iter()
-        .flat_map(|site| &site.ports);
-    let served = of_site.map(|(_, number)| Port {
-        transport: Transport::Tcp,
-        number: *number,
-    });
-    published.chain(served).collect()
+    mappings
+        .map(|mapping| Port {
+            transport: match mapping.protocol {
+                Protocol::Tcp => Transport::Tcp,
+                Protocol::Udp => Transport::Udp,
+            },
+            number: mapping.container_port,
+        })
+        .collect()
 }
 
 pub(crate) fn health(container: &Container) -> Option<HealthStatus> {

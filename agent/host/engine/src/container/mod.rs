@@ -13,6 +13,7 @@ pub(crate) mod logs;
 mod operations;
 pub(crate) mod stats;
 pub mod terminal;
+mod traffic;
 
 use crate::base::Base;
 

@@ -128,14 +128,19 @@ impl Containers<'_> {
 
     /// Sends the stop signal, waits and sends SIGKILL. `timeout` in seconds; negative waits for
     /// ever, `None` is the container's own. Nothing to do for one that doesn't run.
-    /// A replica of a project is drained first. Returns what the stop has cut short.
-    pub fn stop(&self, name: &str, timeout: Option<i64>) -> Result<Vec<Loss>> {
+    /// Returns the loss if it had to be killed.
+    pub fn stop(&self, name: &str, timeout: Option<i64>) -> Result<Option<Loss>> {
         let record = records::find(&self.base.layout, name)?;
         stop::stop(self.base, &record, timeout, stop::BY_PERSON)
     }
 
     /// Stops a container like [`stop`](Self::stop), but with `signal` in place of its stop signal.
-    pub fn stop_with(&self, name: &str, signal: &str, timeout: Option<i64>) -> Result<Vec<Loss>> {
+    pub fn stop_with(
+        &self,
+        name: &str,
+        signal: &str,
+        timeout: Option<i64>,
+    ) -> Result<Option<Loss>> {
         spec::signal::parse(signal)?;
         let mut record = records::find(&self.base.layout, name)?;
         signal.clone_into(&mut record.process.stop_signal);
@@ -149,7 +154,7 @@ impl Containers<'_> {
         name: &str,
         signal: Option<&str>,
         timeout: Option<i64>,
-    ) -> Result<Vec<Loss>> {
+    ) -> Result<Option<Loss>> {
         let mut record = records::find(&self.base.layout, name)?;
         if let Some(signal) = signal {
             spec::signal::parse(signal)?;
@@ -157,11 +162,11 @@ impl Containers<'_> {
         }
 
         let room = start::reserve_space(self.base, &record)?;
-        let _operation = Operation::begin(self.base, &record.id, None)?;
-        let losses = stop::stop(self.base, &record, timeout, DesiredState::Restarted)?;
+        let _operation = Operation::begin(self.base, &record.id)?;
+        let loss = stop::stop(self.base, &record, timeout, DesiredState::Restarted)?;
         drop(room);
         start::after_restart(self.base, &record, StartedBy::Person)?;
-        Ok(losses)
+        Ok(loss)
     }
 
     /// Sends a signal, e.g. `SIGHUP`, `HUP` or `1`; `None` is SIGKILL.

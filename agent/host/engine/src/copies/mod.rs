@@ -31,10 +31,7 @@ mod store;
 mod tests;
 mod transfer;
 
-pub use backup::{
-    Author, BackupResults, BackupSchedule, BackupTarget, CancelOnDrop, Cancellation, NestedVolume,
-    ScheduledBackups,
-};
+pub use backup::{Author, BackupResults, BackupTarget, CancelOnDrop, Cancellation, NestedVolume};
 pub use capture::{Capture, CaptureTiming};
 pub use replace::Activation;
 pub use restore::{Download, Restore, RestoredData};

@@ -1,20 +1,16 @@
 //! The snapshots before releases. Most of one is copied while the old version runs, and the rest
 //! just before the new one starts. A rollback renames it, and so needs no room.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use rustix::fs::statfs;
-use spec::Timestamp;
-use spec::volume::{BEFORE_RELEASE, BEFORE_RESTORE};
 
 use super::capture::{Capture, CaptureTiming};
-use super::replace::Activation;
 use super::sharing::store_index;
-use super::store::{Place, StoredCopy, now, sync_file_system};
+use super::store::{Place, sync_file_system};
 use crate::copies::handle::Copies;
 use crate::error::{Error, Result};
-use crate::volume::{Volume, Volumes};
+use crate::volume::Volume;
 
 /// The magic numbers of xfs and btrfs, on which a copy shares the blocks of its original.
 const SHARING_FILE_SYSTEMS: [u32; 2] = [0x5846_5342, 0x9123_683e];
@@ -75,67 +71,5 @@ impl Copies<'_> {
         }
         self.publish(capture, &place, taken.at)?;
         Ok(taken)
-    }
-
-    /// Finds a snapshot, also if an interrupted [`Copies::return_to`] has renamed it.
-    pub fn find_snapshot(&self, volume_id: &str, name: &str) -> Result<Option<StoredCopy>> {
-        let place = Place::Snapshot(name.to_owned());
-        Ok(self.list()?.into_iter().find(|copy| {
-            copy.volume.id() == volume_id && (copy.place == place || copy.info.operation == name)
-        }))
-    }
-
-    /// Makes the snapshot of this instant the volume, and returns the name of the snapshot that
-    /// keeps the replaced files. Calling it again completes it, or does nothing.
-    pub fn return_to(&self, volume: &Volume, name: &str, taken_at: Timestamp) -> Result<String> {
-        let activation = Activation {
-            is_move: false,
-            from: Place::Snapshot(name.to_owned()),
-            taken_at: Some(taken_at),
-            operation: name.to_owned(),
-            generation: self
-                .live_info(volume)?
-                .map_or(0, |live| live.live_generation),
-            lineages: BTreeMap::new(),
-        };
-        self.activate(std::slice::from_ref(volume), &activation)?;
-
-        let kept = self
-            .snapshot_names(volume, BEFORE_RESTORE)?
-            .into_iter()
-            .max();
-        // An empty directory leaves no snapshot, and a name that none has says so later.
-        Ok(kept.unwrap_or_else(|| super::snapshot_name(BEFORE_RESTORE, now())))
-    }
-
-    /// Returns the snapshots before releases that are this host's to expire, by the ID of their
-    /// volume and their name. The managers look after the volumes that services need.
-    pub fn own_release_snapshots(&self) -> Result<BTreeMap<String, BTreeMap<String, StoredCopy>>> {
-        let needed = Volumes::new(self.base).needed()?;
-        let mut found = BTreeMap::<_, BTreeMap<_, _>>::new();
-        for copy in self.list()? {
-            if let Place::Snapshot(name) = copy.place.clone()
-                && name.starts_with(BEFORE_RELEASE)
-                && !needed.contains(&copy.volume.id())
-            {
-                found
-                    .entry(copy.volume.id())
-                    .or_default()
-                    .insert(name, copy);
-            }
-        }
-        Ok(found)
-    }
-
-    fn snapshot_names(&self, volume: &Volume, prefix: &str) -> Result<Vec<String>> {
-        let own = self
-            .list()?
-            .into_iter()
-            .filter(|copy| copy.volume.id() == volume.id());
-        let names = own.filter_map(|copy| match copy.place {
-            Place::Snapshot(name) if name.starts_with(prefix) => Some(name),
-            _ => None,
-        });
-        Ok(names.collect())
     }
 }

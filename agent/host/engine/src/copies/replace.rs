@@ -10,7 +10,6 @@ use spec::Timestamp;
 use spec::volume::BEFORE_RESTORE;
 use sys::files::Durable;
 
-use super::backup::SCHEDULE;
 use super::restore::{Restore, RestoredData};
 use super::snapshot::{DIVERGED, snapshot_name};
 use super::store::{
@@ -60,7 +59,6 @@ impl Copies<'_> {
             let live = self.live_info(volume)?.unwrap_or_default();
             let info = CopyInfo {
                 provenance: read_info(&draft.directory)?.provenance,
-                restored_at: Some(now()),
                 group: live.group.clone(),
                 ..CopyInfo::default().continuing(&live)
             };
@@ -255,9 +253,6 @@ impl Copies<'_> {
             return Ok(());
         }
         refuse_mounts(volume, &live)?;
-        json::remove(&copy.join(SCHEDULE))?;
-        sys::files::if_there(std::fs::hard_link(live.join(SCHEDULE), copy.join(SCHEDULE)))
-            .map_err(Error::io("copy", live.join(SCHEDULE)))?;
         // The old files go straight from the name of the volume to that of a snapshot.
         let kept = self.directory_of(
             volume,

@@ -8,9 +8,7 @@ use sys::files::Durable;
 
 use super::backup::{BackupTarget, JobGuard, NestedVolume, directory};
 use super::capture::Capture;
-use super::store::{
-    CopyInfo, DATA, Draft, Place, RECORD, now, refusal, sync_file_system, write_info,
-};
+use super::store::{CopyInfo, DATA, Draft, Place, RECORD, refusal, sync_file_system, write_info};
 use crate::copies::handle::{Backups, Copies};
 use crate::error::{Error, Result};
 use crate::state::json;
@@ -203,14 +201,9 @@ impl Copies<'_> {
             let source = &download.source;
             let report = Backups::new(self.base)
                 .run_job(source, Action::Restore(request), &JobGuard::default())
-                .map_err(|failure| {
-                    // The failure matters more than its note.
-                    let _ = Backups::new(self.base)
-                        .update_history(source, |history| history.note_damage(&failure, now()));
-                    Error::Backup {
-                        volume_id: source.volume.id(),
-                        failure,
-                    }
+                .map_err(|failure| Error::Backup {
+                    volume_id: source.volume.id(),
+                    failure,
                 })?;
             let provenance = report
                 .backups

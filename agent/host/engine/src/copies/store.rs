@@ -89,8 +89,6 @@ pub struct CopyInfo {
     pub lineage: Lineage,
     /// The deployment that these files belong to, if that is known.
     pub provenance: Option<Provenance>,
-    /// When a live volume was restored, until its project has run its jobs again.
-    pub(super) restored_at: Option<Timestamp>,
     pub(super) checksum: Option<String>,
     /// When its files were last compared with the checksum.
     #[serde(rename = "verified_ms")]

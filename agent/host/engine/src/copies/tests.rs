@@ -264,7 +264,13 @@ fn snapshots_before_releases_share_files_until_one_becomes_the_volume() {
     let take = |name: &str| {
         let capture = copies.copy_ahead(vec![volume.clone()]).unwrap();
         let taken = copies.finish_snapshot(capture, name).unwrap();
-        let snapshot = copies.find_snapshot(&volume.id(), name).unwrap().unwrap();
+        let place = Place::Snapshot(name.to_owned());
+        let snapshot = copies
+            .list()
+            .unwrap()
+            .into_iter()
+            .find(|copy| copy.place == place)
+            .unwrap();
         (snapshot.volume.path, taken.at)
     };
     let read = |directory: &std::path::Path| {
@@ -284,9 +290,15 @@ fn snapshots_before_releases_share_files_until_one_becomes_the_volume() {
         assert_eq!(copies.size_of_next_snapshot(volume).unwrap(), 0);
     }
 
-    copies
-        .return_to(volume, "before-release-1", taken_at)
-        .unwrap();
+    let rollback = Activation {
+        is_move: false,
+        from: Place::Snapshot("before-release-1".to_owned()),
+        taken_at: Some(taken_at),
+        operation: "rollback".to_owned(),
+        generation: 0,
+        lineages: Default::default(),
+    };
+    copies.activate(&hosts.volumes[..1], &rollback).unwrap();
     assert_eq!(read(&volume.path), ["logo", "one"]);
     fs::write(volume.path.join("logo"), "spoiled").unwrap();
     assert_eq!(read(&second), ["logo", "two"]);

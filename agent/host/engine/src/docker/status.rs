@@ -40,8 +40,6 @@ pub fn status(container: &Container, now: Timestamp) -> String {
     };
     match state.status {
         Status::Created => "Created".to_owned(),
-        Status::Running if container.is_reserve() => format!("{} (reserve)", up()),
-        Status::Running if container.is_retired() => format!("{} (finishing)", up()),
         Status::Running => match health(container) {
             "none" => up(),
             "starting" => format!("{} (health: starting)", up()),

@@ -55,9 +55,6 @@ impl fmt::Display for EventKind {
 }
 
 impl Event {
-    /// The action of a container that has ended its standby.
-    pub const TAKE_OVER: &str = "take_over";
-
     /// An event of a container, now.
     pub fn container(action: &str, record: &Record) -> Event {
         let mut event = Event::new(EventKind::Container, action, &record.id);

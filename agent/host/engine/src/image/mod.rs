@@ -4,7 +4,6 @@ pub(crate) mod copy;
 pub(crate) mod defaults;
 pub(crate) mod history;
 pub(crate) mod import;
-mod rollbacks;
 pub(crate) mod task_images;
 pub(crate) mod transfer;
 pub(crate) mod upkeep;

@@ -18,7 +18,7 @@ use sys::files::Durable;
 
 use crate::config::Config;
 use crate::error::{Error, Result};
-use crate::image::{Images, parse, rollbacks};
+use crate::image::{Images, parse};
 use crate::record::records;
 use crate::state::json;
 use crate::state::layout::Layout;
@@ -36,7 +36,7 @@ pub struct TaskImage {
     pub last_used: SystemTime,
 }
 
-/// The names or IDs of the images that a cluster, or a project after a rollback, may still run.
+/// The names or IDs of the images that a cluster may still run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImageUses {
     /// A task or a service names them, or a rollback by one step leads to them.
@@ -191,22 +191,15 @@ impl Images<'_> {
     }
 
     /// Removes those of the [unused images](Self::unused_task_images) that are too old, and then
-    /// more while the disk is short of room. The histories of this host's projects count in
-    /// addition to `uses`. Returns the images that it has removed.
+    /// more while the disk is short of room. Returns the images that it has removed.
     pub fn remove_old<'a>(
         &self,
         unused: &'a [TaskImage],
         uses: &ImageUses,
         limits: CacheLimits,
     ) -> Result<Vec<&'a TaskImage>> {
-        let mut uses = uses.clone();
-        for history in rollbacks::histories(&self.base.config)? {
-            uses.needed.extend(history.recent_images());
-            uses.in_history.extend(history.images());
-        }
-
         let mut removed = Vec::new();
-        for (removal, image) in plan(unused, &uses, limits.oldest(SystemTime::now())) {
+        for (removal, image) in plan(unused, uses, limits.oldest(SystemTime::now())) {
             let is_due = removal == Removal::Expired || self.missing_space(limits)? > 0;
             if is_due && self.remove_task_image(image)? {
                 removed.push(image);

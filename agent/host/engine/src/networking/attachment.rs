@@ -16,11 +16,10 @@ use crate::base::Base;
 use crate::conflicts;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
+use crate::networking::addresses;
 use crate::networking::plan::{NetworkPlan, Publish, endpoints_of, plan, published};
-use crate::networking::{addresses, services};
 use crate::record::{Record, records, running, short};
 use crate::state::json;
-use crate::state::lock::Lock;
 
 /// The network of a container that is being started.
 pub(crate) struct ContainerNetwork {
@@ -141,13 +140,8 @@ pub(crate) fn join(
 
     ports: Vec<PortMapping>,
 ) -> Result<Attachment> {
-    let is_on_standby = record.spec.replaces.is_some();
     let interface = InterfaceOptions::new(&endpoint.options)?;
-    let former_ip = base.networks.preferred_address(
-        &endpoint.network,
-        services::service_of(record).map(|service| (service, record.final_name())),
-        addresses::former(&base.layout, record).remove(&endpoint.network),
-    )?;
+    let former_ip = addresses::former(&base.layout, record).remove(&endpoint.network);
     let attachment = base.networks.connect(&EndpointSpec {
         id: &record.id,
         netns: namespace,
@@ -171,12 +165,11 @@ pub(crate) fn join(
         sysctls: &interface.sysctls,
         former_ip,
         mac: endpoint.mac.map(|mac| mac.0),
-        ports: if is_on_standby { Vec::new() } else { ports },
-        port_group: record.spec.port_group.clone(),
+        ports,
         of_cluster: record.spec.of_cluster,
         cloud_metadata: record.spec.container.allows_cloud_metadata(),
     });
-    let mut attachment = attachment.map_err(|error| conflicts::of_network(base, error))?;
+    let attachment = attachment.map_err(|error| conflicts::of_network(base, error))?;
     events::record(base, Event::endpoint("connect", &attachment.endpoint));
     if attachment.network.driver != network::Driver::Overlay || record.spec.of_cluster {
         addresses::remember(
@@ -185,9 +178,6 @@ pub(crate) fn join(
             &endpoint.network,
             attachment.endpoint.ip,
         )?;
-    }
-    if let Err(error) = services::update_for(base, record) {
-        attachment.warnings.push(sys::error::chain(&error));
     }
     Ok(attachment)
 }
@@ -203,16 +193,15 @@ fn free_ifname(base: &Base, record: &Record) -> Result<String> {
     Ok(names.find(|name| !taken.contains(name)).unwrap_or_default())
 }
 
-/// The names of a container on a network beside its own. On standby, that is only its short ID.
-pub(crate) fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String> {
+/// The names of a container on a network beside its own.
+fn aliases(record: &Record, endpoint: &NetworkEndpoint) -> Vec<String> {
     let mut aliases = vec![short(&record.id).to_owned()];
-    if record.spec.replaces.is_none() {
-        aliases.extend(endpoint.aliases.iter().cloned());
-        // The names of tasks come from the managers.
-        let hostname = record.spec.container.hostname.clone();
-        let is_new = |name: &String| *name != record.name && !endpoint.aliases.contains(name);
-        aliases.extend(hostname.filter(|name| !record.spec.of_cluster && is_new(name)));
-    }
+    aliases.extend(endpoint.aliases.iter().cloned());
+
+    // The names of tasks come from the managers.
+    let hostname = record.spec.container.hostname.clone();
+    let is_new = |name: &String| *name != record.name && !endpoint.aliases.contains(name);
+    aliases.extend(hostname.filter(|name| !record.spec.of_cluster && is_new(name)));
     aliases
 }
 
@@ -235,15 +224,6 @@ fn reserve(
     });
     network::check_ephemeral_ports(&fixed.copied().collect::<Vec<_>>())?;
 
-    let group = record.spec.port_group.as_deref();
-    // Members of a group take turns, so that each finds the ports that the others hold.
-    let guard = group.map(|_| Lock::wait(&base.layout.run_containers()));
-    let _guard = guard.transpose()?;
-    let of_group = group.map_or(Ok(Vec::new()), |group| held_by_group(base, group))?;
-    let of_predecessor = match &record.spec.replaces {
-        Some(predecessor) => held_by(base, predecessor)?,
-        None => Vec::new(),
-    };
     let mut ports = Vec::new();
     for mut publish in wanted {
         let (Publish::All(mappings) | Publish::Any(mappings)) = &mut publish;
@@ -253,14 +233,10 @@ fn reserve(
         let (sockets, mappings) = match publish {
             Publish::All(mappings) => base
                 .networks
-                .reserve_ports_beside(&mappings, &of_group)
+                .reserve_ports(&mappings)
                 .map_err(|error| conflicts::of_network(base, error))?,
-            // Each member takes its own port from a range.
-            Publish::Any(choices) => any_of(base, &choices, &of_predecessor)?,
+            Publish::Any(choices) => any_of(base, &choices)?,
         };
-        if group.is_some() {
-            network::allow_sharing(&sockets)?;
-        }
         inherited.extend(sockets);
         ports.extend(mappings);
     }
@@ -270,37 +246,10 @@ fn reserve(
     Ok(ports)
 }
 
-/// The ports that a container has reserved; none if it doesn't run.
-fn held_by(base: &Base, id: &str) -> Result<Vec<PortMapping>> {
-    Ok(json::read(&base.layout.ports(id))?.unwrap_or_default())
-}
-
-fn held_by_group(base: &Base, group: &str) -> Result<Vec<PortMapping>> {
-    let mut held = Vec::new();
-    for id in json::names(&base.layout.run_containers())? {
-        // Another container's damaged files must not prevent this start.
-        let ports = held_by(base, &id).unwrap_or_default();
-        if !ports.is_empty()
-            && let Ok(Some(other)) = records::read(&base.layout, &id)
-            && other.spec.port_group.as_deref() == Some(group)
-        {
-            held.extend(ports);
-        }
-    }
-    Ok(held)
-}
-
-fn any_of(
-    base: &Base,
-    choices: &[PortMapping],
-    held: &[PortMapping],
-) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
+fn any_of(base: &Base, choices: &[PortMapping]) -> Result<(Vec<OwnedFd>, Vec<PortMapping>)> {
     let mut last = None;
     for choice in choices {
-        match base
-            .networks
-            .reserve_ports_beside(std::slice::from_ref(choice), held)
-        {
+        match base.networks.reserve_ports(std::slice::from_ref(choice)) {
             Err(error @ network::Error::PortTaken { .. }) => last = Some(error),
             other => return Ok(other?),
         }

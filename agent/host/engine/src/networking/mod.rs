@@ -7,7 +7,6 @@ pub(crate) mod links;
 mod operations;
 pub(crate) mod plan;
 pub mod predefined;
-pub(crate) mod services;
 
 use crate::base::Base;
 pub use operations::answer_names;

@@ -12,7 +12,7 @@ use crate::conflicts;
 use crate::error::{Error, Result};
 use crate::events;
 use crate::events::Event;
-use crate::networking::{Networks, services};
+use crate::networking::Networks;
 use crate::record::service_ports;
 
 /// How long the managers and the daemon may take to bring a new network to this node, and how often
@@ -126,19 +126,8 @@ impl<'a> Networks<'a> {
         child
             .args(["internal", "answer-names"])
             .arg(&base.config.run_root);
-        let served = std::thread::scope(|scope| {
-            let (sender, changes) = std::sync::mpsc::sync_channel(1);
-            scope.spawn(move || services::follow(base, &changes));
-            network::resolver::serve(
-                &base.config.run_root,
-                crate::rootless::is_rootless(),
-                child,
-                &|| {
-                    // One waiting message is enough.
-                    let _ = sender.try_send(());
-                },
-            )
-        });
+        let is_rootless = crate::rootless::is_rootless();
+        let served = network::resolver::serve(&base.config.run_root, is_rootless, child);
         // This process is in the control group of the monitors.
         runtime::detach::end(&self.base.config.cgroup_parent);
         Ok(served?)

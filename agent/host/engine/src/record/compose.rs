@@ -1,6 +1,5 @@
 //! What the engine knows of compose projects: enough to recognize an update that was interrupted.
 
-use super::request::Retirement;
 use super::{Container, Record, short};
 use crate::{COMPOSE_DEPENDS_ON_LABEL, COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LABEL};
 
@@ -28,19 +27,6 @@ impl Container {
                 let mut parts = dependency.split(':');
                 (parts.next()? == service).then_some(parts.next()?)
             })
-    }
-
-    /// Whether it has [retired](crate::Containers::retire).
-    pub fn is_retired(&self) -> bool {
-        self.record.spec.retirement.is_some()
-    }
-
-    /// Whether it has retired as the reserve of its site.
-    pub fn is_reserve(&self) -> bool {
-        matches!(
-            self.record.spec.retirement,
-            Some(Retirement::Reserve { .. })
-        )
     }
 
     /// Returns the name that it has when its update is finished. Until then, the short ID of its

@@ -86,26 +86,9 @@ pub struct RunSpec {
     pub ports: Vec<PortSpec>,
     /// Publish every exposed port on a free one.
     pub publish_all: bool,
-    /// How the HTTP ingress of this host serves it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub http: Option<HttpSite>,
     /// The version of its service that it runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<Release>,
-    /// Containers of one group may publish the same ports, and share their clients. A successor
-    /// must be in its predecessor's group.
-    pub port_group: Option<String>,
-    /// The ID of the container that it succeeds. Until
-    /// [`take_over`](crate::Containers::take_over) it is on standby: its aliases and
-    /// published ports don't lead to it.
-    pub replaces: Option<String>,
-    /// The `x-drain-timeout` of its service.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub drain_timeout: Option<Duration>,
-    /// Why it still runs although it is no replica any more: see
-    /// [`retire`](crate::Containers::retire).
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub retirement: Option<Retirement>,
     /// Exposed ports beside the image's.
     pub expose: Vec<ExposedPort>,
     /// Rules of the device cgroup, such as `c 42:* rmw`.
@@ -129,19 +112,6 @@ pub struct RunSpec {
     pub docker: Option<DockerOptions>,
 }
 
-/// Why a container that was replaced or scaled down still runs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Retirement {
-    /// It is finishing a transfer or a job.
-    Finishing,
-    /// It serves the files that the new version of its site lacks.
-    Reserve {
-        /// When it is stopped.
-        until: jiff::Timestamp,
-    },
-}
-
 /// A version of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Release {
@@ -149,19 +119,6 @@ pub struct Release {
     pub version: String,
     /// When it was deployed.
     pub time: Timestamp,
-}
-
-/// A container's place behind the HTTP ingress.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HttpSite {
-    /// Containers with the same name here share their requests.
-    pub service: String,
-    /// The ports of the site, each as a port of the host and a port of the container.
-    pub ports: Vec<(u16, u16)>,
-    /// The labels `mini.http.*`.
-    pub labels: BTreeMap<String, String>,
-    /// The file of each secret that these name.
-    pub secrets: BTreeMap<String, PathBuf>,
 }
 
 /// Options that only the Docker Engine API uses. The engine stores them.

@@ -131,10 +131,6 @@ impl Layout {
         self.container(id).join("protected")
     }
 
-    pub(crate) fn trial_lock(&self, id: &str) -> PathBuf {
-        self.file(id, "trial.lock")
-    }
-
     pub(crate) fn addresses(&self, id: &str) -> PathBuf {
         self.container(id).join("addresses.json")
     }
@@ -244,16 +240,6 @@ impl Layout {
     /// Held by the monitor for as long as the container lives.
     pub(crate) fn monitor_lock(&self, id: &str) -> PathBuf {
         self.run_container(id).join("monitor.lock")
-    }
-
-    /// Shared by the processes that are stopping a container.
-    pub(crate) fn stop_lock(&self, id: &str) -> PathBuf {
-        self.run_container(id).join("stop.lock")
-    }
-
-    /// Held by the process that will stop a retired container.
-    pub(crate) fn retirement_lock(&self, id: &str) -> PathBuf {
-        self.run_container(id).join("retirement.lock")
     }
 
     /// Exists if the container was last started under the lease of a volume.

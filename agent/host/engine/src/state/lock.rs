@@ -59,15 +59,6 @@ fn take(
     Ok(None)
 }
 
-/// Whether any process shares the lock at this path.
-pub(crate) fn is_shared(path: &Path) -> Result<bool> {
-    let Some(file) = if_there(File::open(path)).map_err(Error::io("open", path))? else {
-        return Ok(false);
-    };
-    let lock = sys::lock::Lock::attempt(file).map_err(Error::io("lock", path))?;
-    Ok(lock.is_none())
-}
-
 /// Whether another process holds the lock on `path`. Takes the lock for a moment.
 pub(crate) fn is_held(path: &Path) -> Result<bool> {
     sys::lock::is_held(path).map_err(Error::io("check the lock on", path))

@@ -28,7 +28,7 @@ mod survey;
 use std::collections::BTreeSet;
 
 use crate::error::{Error, Result};
-use crate::model::{Ingress, Network};
+use crate::model::Network;
 use crate::netlink::Route;
 use crate::networks::Networks;
 use crate::nft::Nft;
@@ -250,8 +250,7 @@ impl Networks {
             transport,
             node: self.state.is_node()?,
             ipv6: has_ipv6(NAME)? || ((transport || endpoints) && has_ipv6(CLUSTER_TABLE)?),
-            ports: &self.state.open_ports(Ingress::Cluster)?
-                | &self.state.open_ports(Ingress::Host)?,
+            ports: self.state.open_ports()?,
         })
     }
 
@@ -266,11 +265,11 @@ impl Networks {
 
     /// Replaces the set of published TCP ports that a process of this host serves. Other firewalls
     /// are opened for them.
-    pub fn open_ports(&self, of: Ingress, ports: &BTreeSet<u16>) -> Result<()> {
-        if self.state.open_ports(of)? == *ports {
+    pub fn open_ports(&self, ports: &BTreeSet<u16>) -> Result<()> {
+        if self.state.open_ports()? == *ports {
             return Ok(());
         }
-        self.state.put_open_ports(of, ports)?;
+        self.state.put_open_ports(ports)?;
         self.pass_firewalls().map(drop)
     }
 }

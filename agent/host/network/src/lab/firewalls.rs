@@ -108,8 +108,7 @@ fn a_host_answers_behind_a_firewall_what_it_has_to() {
     // A published port that a process answers on.
     let proxy = Server::tcp(&host.netns, "proxy", 3001);
     for open in [BTreeSet::new(), BTreeSet::from([3001]), BTreeSet::new()] {
-        host.on(|networks| networks.open_ports(crate::Ingress::Cluster, &open))
-            .unwrap();
+        host.on(|networks| networks.open_ports(&open)).unwrap();
         let answer = ask_tcp(&host.outside, "192.0.2.10:3001", SILENCE_TIMEOUT);
         assert_eq!(answer.is_some(), !open.is_empty(), "{open:?}");
     }

@@ -60,7 +60,6 @@ pub(super) fn spec<'a>(
         sysctls: &[],
         mac: None,
         ports: ports.to_vec(),
-        port_group: None,
         cloud_metadata: false,
         of_cluster: false,
     }

@@ -23,7 +23,7 @@ fn resolver_process() {
     if let Some(root) = std::env::var_os(RUN_ROOT) {
         let mut child = Command::new(std::env::current_exe().unwrap());
         child.args(["lab::names::resolver_child", "--exact", "--ignored"]);
-        crate::resolver::serve(Path::new(&root), false, child, &|| {}).unwrap();
+        crate::resolver::serve(Path::new(&root), false, child).unwrap();
     }
 }
 

@@ -143,9 +143,6 @@ pub enum Clause {
     ToOneOfAddress(u32, &'static str),
     /// Translate the destination to a map's value for `protocol . port . random number below`.
     ToOneOfPort(u32, &'static str),
-    /// Translate the destination to a map's value for
-    /// `address . protocol . port . random number below`.
-    ToOneOfAddressAndPort(u32, &'static str),
     /// Translate the source to the address of the output link.
     Masquerade,
     /// Translate the source to this address.
@@ -257,10 +254,6 @@ impl fmt::Display for Clause {
             Clause::ToOneOfPort(of, map) => write!(
                 f,
                 "dnat to meta l4proto . th dport . numgen random mod {of} map @{map}"
-            ),
-            Clause::ToOneOfAddressAndPort(of, map) => write!(
-                f,
-                "dnat to ip daddr . meta l4proto . th dport . numgen random mod {of} map @{map}"
             ),
             Clause::FromAddress(address) => write!(f, "snat to {address}"),
             Clause::Masquerade => f.write_str("masquerade"),
@@ -440,13 +433,6 @@ impl Clause {
             Clause::ToOneOfPort(of, map) => rule
                 .protocol_and_port()
                 .random(*of, 2)
-                .lookup(map, Some(0))
-                .translate_destination_and_port(),
-            Clause::ToOneOfAddressAndPort(of, map) => rule
-                .destination(0)
-                .meta(META_L4PROTO, next)
-                .destination_port(next + 1)
-                .random(*of, next + 2)
                 .lookup(map, Some(0))
                 .translate_destination_and_port(),
             Clause::FromAddress(address) => rule.constant(&octets(*address)).translate_source(),

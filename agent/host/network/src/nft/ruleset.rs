@@ -9,7 +9,6 @@
 //! |---|---|
 //! | published ports, from other hosts and from endpoints | `prerouting` -> `publish`: the maps say who has the port |
 //! | published ports, from this host (its addresses, 127.0.0.1) | `output` -> `publish` |
-//! | ports that several endpoints share | `publish`: two more maps, which exist only while they are needed |
 //! | an endpoint that reaches itself or a sibling through a published port | `postrouting`, the second rule of a network |
 //! | 127.0.0.1:port: the packet leaves by the bridge, so it needs a source that can be answered | `postrouting`, third |
 //! | the way out | `postrouting`, first |
@@ -20,7 +19,7 @@
 //! | the metadata services of clouds | [`metadata`] |
 //! | names: a gateway's port 53 is the resolver's | `ports`, as for every published port of one address |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ipnet::{IpNet, Ipv6Net};
@@ -46,8 +45,6 @@ pub(crate) const INSIDE: &str = "inside";
 pub(crate) const INTERNAL: &str = "internal";
 pub(crate) const PORTS: &str = "ports";
 pub(crate) const PORTS_ANY: &str = "ports_any";
-const SHARED: &str = "shared";
-const SHARED_ANY: &str = "shared_any";
 
 /// Builds the table `ip mini`.
 pub(crate) enum Ruleset {}
@@ -81,26 +78,24 @@ impl Ruleset {
                 .collect()
         };
 
-        let mut of_address = PortMaps::default();
-        let mut of_any = PortMaps::default();
-        for (key, targets) in published(family, endpoints) {
-            let maps = match key[0] {
+        let mut of_address = Entries::new();
+        let mut of_any = Entries::new();
+        for (key, target) in published(family, endpoints) {
+            let map = match key[0] {
                 Datum::Address(_) => &mut of_address,
                 _ => &mut of_any,
             };
-            maps.add(key, targets);
+            map.insert(key, port_value(target));
         }
 
         let named = named
             .into_iter()
             .map(|element| (element.key, element.value));
-        of_address.newest.extend(named);
+        of_address.extend(named);
 
-        let publish = [
-            of_address.rules(|of| Clause::ToOneOfAddressAndPort(of, SHARED)),
-            vec![vec![Clause::ToAddressAndPortOf(PORTS)]],
-            of_any.rules(|of| Clause::ToOneOfPort(of, SHARED_ANY)),
-            vec![vec![Clause::ToPortOf(PORTS_ANY)]],
+        let publish = vec![
+            vec![Clause::ToAddressAndPortOf(PORTS)],
+            vec![Clause::ToPortOf(PORTS_ANY)],
         ];
 
         let inside = networks
@@ -161,15 +156,15 @@ impl Ruleset {
                 port_map(
                     PORTS,
                     &[Type::Address, Type::Protocol, Type::Port],
-                    of_address.newest,
+                    of_address,
                 ),
-                port_map(PORTS_ANY, &[Type::Protocol, Type::Port], of_any.newest),
+                port_map(PORTS_ANY, &[Type::Protocol, Type::Port], of_any),
             ],
             chains: vec![
                 Chain {
                     name: "publish".into(),
                     hook: None,
-                    rules: publish.concat(),
+                    rules: publish,
                 },
                 Chain {
                     name: "prerouting".into(),
@@ -221,21 +216,6 @@ impl Ruleset {
                 },
             ],
         };
-
-        let shared = [
-            port_map(
-                SHARED,
-                &[Type::Address, Type::Protocol, Type::Port, Type::Index],
-                of_address.shared,
-            ),
-            port_map(
-                SHARED_ANY,
-                &[Type::Protocol, Type::Port, Type::Index],
-                of_any.shared,
-            ),
-        ];
-        let needed = shared.into_iter().filter(|map| !map.elements.is_empty());
-        table.sets.extend(needed);
 
         table.chains.push(strangers::chain(family));
         metadata::add_to(&mut table, all, endpoints);
@@ -344,40 +324,6 @@ impl Ruleset {
 
 type Entries = BTreeMap<Vec<Datum>, Vec<Datum>>;
 
-/// The maps for the ports of one address, or for those of all addresses.
-#[derive(Default)]
-struct PortMaps {
-    /// The newest target of each port. Shared ports are here too, so that an endpoint that adds one
-    /// meets a conflict, and rewrites the table.
-    newest: Entries,
-    /// The numbered targets of the ports that have several.
-    shared: Entries,
-    /// How many targets these ports have.
-    sizes: BTreeSet<u32>,
-}
-
-impl PortMaps {
-    fn add(&mut self, key: Vec<Datum>, targets: Vec<SocketAddr>) {
-        if targets.len() > 1 {
-            self.sizes.insert(targets.len() as u32);
-            for (index, target) in (0..).zip(&targets) {
-                let numbered = [&key[..], &[Datum::Index(index)]].concat();
-                self.shared.insert(numbered, port_value(*target));
-            }
-        }
-        let newest = targets.last().map(|target| (key, port_value(*target)));
-        self.newest.extend(newest);
-    }
-
-    /// Returns one rule for each size, the largest first. If the random number is too high for a
-    /// port, the lookup fails and the next rule draws again, so all targets of a port are equally
-    /// likely.
-    fn rules(&self, choose: impl Fn(u32) -> Clause) -> Vec<Vec<Clause>> {
-        let sizes = self.sizes.iter().rev();
-        sizes.map(|size| vec![choose(*size)]).collect()
-    }
-}
-
 fn port_map(name: &'static str, key: &'static [Type], entries: Entries) -> Set {
     let elements = entries.into_iter().map(|(key, value)| element(key, value));
     Set {
@@ -389,8 +335,8 @@ fn port_map(name: &'static str, key: &'static [Type], entries: Entries) -> Set {
     }
 }
 
-/// Returns the keys of the ports that the kernel translates in a family, each with its targets.
-fn published(family: Family, endpoints: &[Endpoint]) -> Vec<(Vec<Datum>, Vec<SocketAddr>)> {
+/// Returns the keys of the ports that the kernel translates in a family, each with its target.
+fn published(family: Family, endpoints: &[Endpoint]) -> Vec<(Vec<Datum>, SocketAddr)> {
     let key = |port: &PortMapping| match family {
         Family::Ip6 => ipv6_port_key(port),
         _ => Some(port_key(port)),
@@ -404,7 +350,7 @@ fn published(family: Family, endpoints: &[Endpoint]) -> Vec<(Vec<Datum>, Vec<Soc
     };
     let ports = targets(endpoints, key).into_iter();
     ports
-        .filter_map(|(key, targets)| Some((key?, targets.iter().filter_map(address).collect())))
+        .filter_map(|(key, target)| Some((key?, address(&target)?)))
         .collect()
 }
 

@@ -63,8 +63,6 @@ fn endpoint(ip: &str, ports: &[(&str, u16, u16, Protocol)]) -> Endpoint {
                 protocol: *protocol,
             })
             .collect(),
-        port_group: None,
-        is_withdrawn: false,
         cloud_metadata: false,
         connected: jiff::Timestamp::UNIX_EPOCH,
     }
@@ -331,38 +329,11 @@ fn a_foreign_policy_is_seen() {
 }
 
 #[test]
-fn endpoints_of_a_group_share_their_ports() {
-    let member = |ip: &str, group: &str, ports: &[(&str, u16, u16, Protocol)]| Endpoint {
-        port_group: Some(group.to_owned()),
-        ..endpoint(ip, ports)
-    };
-    let web = [
-        ("", 80, 80, Protocol::Tcp),
-        ("10.0.0.1", 81, 80, Protocol::Udp),
-    ];
-    let endpoints = [
-        member("10.88.0.2", "gone", &web),
-        member("10.88.0.3", "web", &web),
-        member("10.88.0.4", "web", &web),
-        member("10.88.0.5", "web", &web[..1]),
-    ];
-    let table = Ruleset::of(&[], &endpoints);
-    let text = table.to_string();
-    for part in [
-        "tcp . 80 . 0 : 10.88.0.3 . 80",
-        "tcp . 80 . 2 : 10.88.0.5 . 80",
-        "10.0.0.1 . udp . 81 . 1 : 10.88.0.4 . 80",
-        "mod 3 map @shared_any",
-        "mod 2 map @shared",
-    ] {
-        assert!(text.contains(part), "{part} in {text}");
-    }
+fn a_port_leads_to_the_endpoint_that_has_published_it_last() {
+    let port = [("", 80, 80, Protocol::Tcp)];
+    let endpoints = [endpoint("10.88.0.2", &port), endpoint("10.88.0.3", &port)];
+
+    let text = Ruleset::of(&[], &endpoints).to_string();
+    assert!(text.contains("tcp . 80 : 10.88.0.3 . 80"), "{text}");
     assert!(!text.contains("10.88.0.2"), "{text}");
-    let alone = Ruleset::of(&[], &endpoints[..2]).to_string();
-    assert!(!alone.contains("shared"), "{alone}");
-    lab::in_own_netns(|| {
-        let mut nft = Nft::open().unwrap();
-        nft.replace(&table).unwrap();
-        assert!(nft.holds(&table).unwrap());
-    });
 }

@@ -19,12 +19,10 @@ use serde::{Deserialize, Serialize};
 /// Everything that the child can have its parent do.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Read the endpoints and the services.
+    /// Read the endpoints.
     Records,
     /// Open the file of shared names for reading, if there is one.
     SharedNames,
-    /// Have the addresses of services updated.
-    UpdateServices,
     /// Read the name servers of the host.
     NameServers,
     /// Tell whether the host has this address.

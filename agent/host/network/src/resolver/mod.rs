@@ -41,7 +41,4 @@ pub use answer::TTL;
 pub use shared::{NetworkNames, SharedNames};
 pub use start::{USER, serve, serve_confined};
 pub(crate) use start::{ensure, is_running};
-pub(crate) use upstream::inside;
 pub(crate) use zone::is_name;
-#[cfg(test)]
-pub(crate) use zone::tests::endpoint as sample_endpoint;

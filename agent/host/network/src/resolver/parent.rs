@@ -22,7 +22,6 @@ use crate::model::{Endpoint, LOCAL_NAME_SERVER};
 use crate::netlink::Route;
 use crate::netns::Netns;
 use crate::nft::{Nft, Ruleset};
-use crate::services::service::Service;
 use crate::state::{SHARED_NAMES, State};
 
 /// The port that stands for 53 in the namespace of an endpoint. It is above those that the kernel
@@ -49,16 +48,12 @@ impl Parent {
 
     /// Waits for a request of the child, and replies. Fails if the child has ended, or sends
     /// anything else.
-    pub(super) fn serve(&mut self, child: &UnixStream, on_services: &dyn Fn()) -> io::Result<()> {
+    pub(super) fn serve(&mut self, child: &UnixStream) -> io::Result<()> {
         match channel::receive(child, LONGEST_REQUEST)?.0 {
             Request::Records => reply(child, self.records()),
             Request::SharedNames => {
                 let file = if_there(File::open(self.state.run_dir().join(SHARED_NAMES)));
                 hand_over(child, file.map(|file| file.map(|file| [file.into()])))
-            }
-            Request::UpdateServices => {
-                on_services();
-                reply(child, Ok(()))
             }
             Request::NameServers => reply(child, Ok(self.resolv_conf.servers().0)),
             Request::IsOwn(address) => reply(child, Ok(is_own(address))),
@@ -74,11 +69,10 @@ impl Parent {
         }
     }
 
-    fn records(&mut self) -> io::Result<(Vec<Endpoint>, Vec<Service>)> {
+    fn records(&mut self) -> io::Result<Vec<Endpoint>> {
         let endpoints = self.state.endpoints().map_err(io::Error::other)?;
         self.places = Directory::of(endpoints.clone(), SharedNames::default()).places();
-        let services = self.state.services().unwrap_or_default().services;
-        Ok((endpoints, services))
+        Ok(endpoints)
     }
 
     fn listen(&self, place: Ipv4Addr) -> io::Result<Option<[OwnedFd; 2]>> {
@@ -185,14 +179,14 @@ mod tests {
         };
         for request in [Request::Listen(Ipv4Addr::LOCALHOST), socket] {
             channel::send(&child, &request, &[]).unwrap();
-            parent.serve(&other_end, &|| {}).unwrap();
+            parent.serve(&other_end).unwrap();
             let (reply, sockets) = channel::receive::<Result<(), String>>(&child, 256).unwrap();
             assert!(reply.unwrap_err().starts_with("no endpoint"), "{request:?}");
             assert!(sockets.is_empty());
         }
 
         channel::send(&child, &"x".repeat(300), &[]).unwrap();
-        let error = parent.serve(&other_end, &|| {}).unwrap_err();
+        let error = parent.serve(&other_end).unwrap_err();
         assert_eq!(error.to_string(), "a message of 302 bytes");
     }
 }

@@ -21,7 +21,7 @@ use super::shares;
 use super::tcp::{self, Shared};
 use super::zone::Directory;
 use crate::error::{Error, Result};
-use crate::state::{SERVICES, SHARED_NAMES, State, make_dir};
+use crate::state::{SHARED_NAMES, State, make_dir};
 
 /// The maximum number of pending queries.
 const RELAYS: usize = 512;
@@ -81,7 +81,6 @@ impl Server {
 
     /// Serves until no user-made network has an endpoint, or the parent has ended.
     pub(crate) fn run(&mut self) -> Result<()> {
-        update_services();
         while !self.shared.directory().namespaces().is_empty() {
             for ready in self.wait()? {
                 match ready {
@@ -111,7 +110,6 @@ impl Server {
 
     /// Reloads the files that have changed.
     fn follow(&mut self) {
-        let mut services = false;
         let mut records = false;
         let mut names = false;
         match self.watch.take_events() {
@@ -119,19 +117,15 @@ impl Server {
                 for Event { directory, name } in events {
                     names |= name.as_deref() == Some(SHARED_NAMES.as_ref());
                     // An event without a name may stand for any change.
-                    services |= name.is_none_or(|name| name == SERVICES);
-                    records |= directory == Some(self.records);
+                    records |= name.is_none() || directory == Some(self.records);
                 }
             }
             // Events may be lost, so everything is read again.
-            Err(_) => services = true,
+            Err(_) => records = true,
         }
 
-        if services {
-            update_services();
-        }
         // What cannot be read, and a gateway that is not there (yet), leave the others as they are.
-        if records || services {
+        if records {
             let _ = self.reload();
         } else if names && let Ok(shared) = shared_names() {
             let directory = self.shared.directory();
@@ -146,10 +140,9 @@ impl Server {
 
     /// Reads the records, and binds and closes sockets as networks come and go.
     pub(crate) fn reload(&mut self) -> Result<()> {
-        let (endpoints, services) =
+        let endpoints =
             channel::ask(&Request::Records).map_err(Error::system("read", "the endpoints"))?;
-        let mut directory = Directory::of(endpoints, shared_names().unwrap_or_default());
-        directory.services = services;
+        let directory = Directory::of(endpoints, shared_names().unwrap_or_default());
         let places = directory.places();
         // A socket in the namespace of a client that is gone would keep that namespace alive.
         let namespaces = directory.namespaces();
@@ -308,9 +301,4 @@ fn shared_names() -> io::Result<SharedNames> {
         Some(file) => Ok(serde_json::from_reader(BufReader::new(File::from(file)))?),
         None => Ok(SharedNames::default()),
     }
-}
-
-fn update_services() {
-    // If the parent has ended, the next poll says so.
-    let _ = channel::ask::<()>(&Request::UpdateServices);
 }

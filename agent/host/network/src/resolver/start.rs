@@ -38,14 +38,8 @@ const GENERATION_FILE: &str = "resolver-generation.json";
 /// background](sys::background).
 ///
 /// `rootless` says that this process is in the private network namespace of an ordinary user.
-/// `on_services` is called at the start, and whenever the addresses of services have changed.
 /// `child` is the command that calls [`serve_confined`].
-pub fn serve(
-    run_root: &Path,
-    rootless: bool,
-    child: Command,
-    on_services: &dyn Fn(),
-) -> Result<()> {
+pub fn serve(run_root: &Path, rootless: bool, child: Command) -> Result<()> {
     // The definitions are not needed: a record says enough about its network.
     let state = State::new(Path::new(""), run_root);
     let Some(mut lock) = only_one(&state)? else {
@@ -67,7 +61,7 @@ pub fn serve(
 
     let (mut child, channel) =
         start_child(child).map_err(Error::system("start", "the resolver's child"))?;
-    while parent.serve(&channel, on_services).is_ok() {}
+    while parent.serve(&channel).is_ok() {}
     // A child that has sent nonsense is still running.
     let _ = child.kill();
     child

@@ -8,7 +8,6 @@ use ipnet::Ipv4Net;
 
 use crate::model::{Endpoint, LOCAL_NAME_SERVER};
 use crate::networks::DEFAULT_NETWORK;
-use crate::services::service::{Service, Stage};
 
 use super::shared::{NetworkNames, SharedNames};
 
@@ -19,7 +18,6 @@ pub(crate) struct Directory {
     endpoints: Vec<Endpoint>,
     /// The names of shared networks, by network ID.
     shared: BTreeMap<String, Arc<NetworkNames>>,
-    pub(crate) services: Vec<Service>,
 }
 
 /// What one client is told.
@@ -56,17 +54,13 @@ impl Directory {
         let shared = shared.networks.into_iter();
         Directory {
             endpoints,
-            services: Vec::new(),
             shared: shared.map(|(id, names)| (id, Arc::new(names))).collect(),
         }
     }
 
     /// Returns a directory with the same endpoints and other shared names.
     pub(crate) fn sharing(&self, shared: SharedNames) -> Directory {
-        Directory {
-            services: self.services.clone(),
-            ..Directory::of(self.endpoints.clone(), shared)
-        }
+        Directory::of(self.endpoints.clone(), shared)
     }
 
     /// The gateways to listen on.
@@ -161,13 +155,6 @@ impl Directory {
             let shared = self.shared.get(&endpoint.network_id);
             zone.add(endpoint, shared.map(Arc::as_ref));
         }
-        for service in self
-            .services
-            .iter()
-            .filter(|service| networks.contains(&*service.network_id))
-        {
-            zone.add_service(service);
-        }
 
         let is_asking =
             |endpoint: &&Endpoint| asking.is_some_and(|asking| asking.id == endpoint.id);
@@ -195,6 +182,13 @@ impl Directory {
     /// Lets a replica that is starting find itself by the names of its service, so that it can bind
     /// to them, and its health check tests no other. Names that list replicas keep its peers.
     fn add_own_names(&self, zone: &mut Zone, own: &Endpoint) {
+        let Some(shared) = self.shared.get(&own.network_id) else {
+            return;
+        };
+        if shared.addresses.contains_key(&own.ip) {
+            return;
+        }
+
         let mut add = |name: String, mut addresses: BTreeSet<Ipv4Addr>| {
             addresses.insert(own.ip);
             let long = format!("{name}.{}", own.network.to_ascii_lowercase());
@@ -203,28 +197,9 @@ impl Directory {
             }
         };
 
-        if let Some(shared) = self.shared.get(&own.network_id) {
-            if shared.addresses.contains_key(&own.ip) {
-                return;
-            }
-            for name in own.aliases.iter().map(|name| name.to_ascii_lowercase()) {
-                if let Some(peers) = shared.peers(&name) {
-                    add(name, peers);
-                }
-            }
-        } else {
-            let mut services = self.services.iter();
-            let Some(address) = services.find_map(|service| service.addresses.get(&own.ip)) else {
-                return;
-            };
-            match address.stage {
-                Stage::Standby => {
-                    for name in &address.aliases {
-                        add(name.to_ascii_lowercase(), BTreeSet::new());
-                    }
-                }
-                Stage::Starting { .. } => {}
-                _ => return,
+        for name in own.aliases.iter().map(|name| name.to_ascii_lowercase()) {
+            if let Some(peers) = shared.peers(&name) {
+                add(name, peers);
             }
         }
 
@@ -260,30 +235,6 @@ impl Zone {
         let mut shared = self.shared.iter();
         let known = shared.find_map(|names| names.ipv6.get(&address));
         known.or_else(|| self.ipv6.get(&address)).copied()
-    }
-
-    /// Adds `tasks.NAME`. A replica that is stopped loses the names that another one has. It keeps
-    /// the rest a little beyond its end, so that clients wait for its successor.
-    fn add_service(&mut self, service: &Service) {
-        for (ip, address) in &service.addresses {
-            for name in address.aliases.iter().map(|name| name.to_ascii_lowercase()) {
-                if address.is_departing() {
-                    let addresses = self.names.entry(name).or_default();
-                    addresses.remove(ip);
-                    if addresses.is_empty() {
-                        addresses.insert(*ip);
-                        self.ipv6.extend(address.ipv6.map(|ipv6| (*ip, ipv6)));
-                    }
-                } else if matches!(address.stage, Stage::Starting { .. } | Stage::Ready)
-                    && !name.contains('.')
-                {
-                    self.names
-                        .entry(format!("tasks.{name}"))
-                        .or_default()
-                        .insert(*ip);
-                }
-            }
-        }
     }
 
     fn add(&mut self, endpoint: &Endpoint, shared: Option<&NetworkNames>) {
@@ -362,8 +313,6 @@ pub(crate) mod tests {
             mac: String::new(),
             mtu: 1500,
             ports: vec![],
-            port_group: None,
-            is_withdrawn: false,
             cloud_metadata: false,
             connected: jiff::Timestamp::UNIX_EPOCH,
         }

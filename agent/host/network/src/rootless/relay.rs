@@ -69,20 +69,18 @@ impl Relay {
             proxy.remove(id);
         }
         let mut problems = Problems::new();
-        for (port, targets) in wanted {
-            let addresses: Vec<SocketAddrV4> = targets.iter().map(|one| one.address).collect();
+        for (port, target) in wanted {
             if let Some(ids) = self.ports.get(&port) {
                 for id in ids {
-                    proxy.redirect(*id, addresses.clone());
+                    proxy.redirect(*id, target.address);
                 }
                 continue;
             }
-            match open(&mut proxy, port, &addresses) {
+            match open(&mut proxy, port, target.address) {
                 Ok(ids) => drop(self.ports.insert(port, ids)),
                 Err(error) => {
                     let problem = format!("can't publish port {port}: {}", error.kind());
-                    let owners = targets.iter().map(|one| one.endpoint.id.clone());
-                    problems.extend(owners.map(|id| (id, problem.clone())));
+                    problems.push((target.endpoint.id.clone(), problem));
                 }
             }
         }
@@ -128,10 +126,10 @@ impl fmt::Display for HostPort {
     }
 }
 
-fn open(proxy: &mut Proxy, port: HostPort, targets: &[SocketAddrV4]) -> io::Result<Vec<PortId>> {
+fn open(proxy: &mut Proxy, port: HostPort, target: SocketAddrV4) -> io::Result<Vec<PortId>> {
     let mut add = |address: IpAddr| {
         let socket = bound(SocketAddr::new(address, port.port), port.protocol)?;
-        proxy.add(socket, targets.to_vec())
+        proxy.add(socket, target)
     };
     let mut ids = vec![add(port.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()))?];
     if port.address.is_none() {

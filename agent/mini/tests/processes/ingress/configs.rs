@@ -1,6 +1,6 @@
 //! Configurations and their problems.
 
-use ingress::{Certificate, Client, Config, Route, Source};
+use ingress::{Certificate, Client, Config, Route};
 use model::HttpRules;
 
 use crate::ingress::rig::{App, Browser, Ingress, config, connect, listener, route};
@@ -155,7 +155,7 @@ async fn a_control_socket_that_was_removed_comes_back() {
     std::fs::remove_file(&ingress.socket).expect("removed");
     let mut wait = testkit::Wait::start();
     loop {
-        if let Ok(mut client) = Client::connect(&ingress.socket, Source::Cluster).await {
+        if let Ok(mut client) = Client::connect(&ingress.socket).await {
             assert_eq!(client.pid().await.expect("alive"), ingress.pid());
             break;
         }
@@ -172,7 +172,7 @@ async fn the_ingress_is_started_in_the_background_once() {
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_mini"), &binary).expect("a link");
     let app = App::start("a").await;
     let port = free_port();
-    let mut client = Client::ensure(&[], &binary, &socket, Source::Cluster)
+    let mut client = Client::ensure(&[], &binary, &socket)
         .await
         .expect("started");
     let first = client.pid().await.expect("a process id");
@@ -181,15 +181,13 @@ async fn the_ingress_is_started_in_the_background_once() {
         .await
         .expect("applied");
     assert!(applied.problems.is_empty(), "{:?}", applied.problems);
-    let mut again = Client::ensure(&[], &binary, &socket, Source::Cluster)
-        .await
-        .expect("there");
+    let mut again = Client::ensure(&[], &binary, &socket).await.expect("there");
     assert_eq!(again.pid().await.expect("a process id"), first);
 
     // Another program at the same place: it takes over, and serves the same.
     let newer = directory.path().join("mini-ingress");
     std::fs::copy(&binary, &newer).expect("copied");
-    let mut client = Client::ensure(&[], &newer, &socket, Source::Cluster)
+    let mut client = Client::ensure(&[], &newer, &socket)
         .await
         .expect("replaced");
     let second = client.pid().await.expect("a process id");
@@ -197,7 +195,7 @@ async fn the_ingress_is_started_in_the_background_once() {
     assert_eq!(client.stats().await.expect("stats").version, 1);
     assert_eq!(Browser::new(port).get("/").await.expect("a page").body, "a");
 
-    assert!(client.withdraw().await.expect("stopped"));
+    client.stop().await.expect("stopped");
     for pid in [first, second] {
         let mut wait = testkit::Wait::start();
         while alive(pid) {
@@ -207,13 +205,7 @@ async fn the_ingress_is_started_in_the_background_once() {
     assert!(!socket.exists());
     let log = std::fs::read_to_string(directory.path().join("run/ingress.log")).expect("a log");
     assert!(log.contains("\"service\":\"web\""), "{log}");
-    let missing = Client::ensure(
-        &[],
-        &directory.path().join("none"),
-        &socket,
-        Source::Cluster,
-    )
-    .await;
+    let missing = Client::ensure(&[], &directory.path().join("none"), &socket).await;
     assert!(
         missing
             .expect_err("no program")

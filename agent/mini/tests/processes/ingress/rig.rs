@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
-use ingress::{Backend, Client, Config, Listener, Route, Source};
+use ingress::{Backend, Client, Config, Listener, Route};
 use model::HttpRules;
 use testkit::wait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -43,9 +43,7 @@ impl Ingress {
 
     /// The process that takes this one's place.
     pub(crate) async fn successor(&self) -> Self {
-        let mut old = Client::connect(&self.socket, Source::Cluster)
-            .await
-            .expect("the old one");
+        let mut old = Client::connect(&self.socket).await.expect("the old one");
         let before = old.pid().await.expect("a process id");
         let (child, client) = spawn_until(&self.socket, &["--take-over"], Some(before)).await;
         Self {
@@ -112,7 +110,7 @@ async fn spawn_until(socket: &Path, arguments: &[&str], before: Option<u32>) -> 
         .expect("mini-ingress starts");
     let mut wait = testkit::Wait::start();
     loop {
-        if let Ok(mut client) = Client::connect(socket, Source::Cluster).await
+        if let Ok(mut client) = Client::connect(socket).await
             && let Ok(pid) = client.pid().await
             && Some(pid) != before
         {

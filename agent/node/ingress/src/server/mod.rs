@@ -31,7 +31,6 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::log::{self, LogFile};
 use crate::protocol::{Applied, Identity, Reply, Request};
-use crate::sources::Source;
 use connection::FINISH;
 use control::{Control, Event};
 use memory::Memory;
@@ -113,7 +112,7 @@ async fn serve(options: &Options, detached: bool) -> io::Result<()> {
     let workers = Arc::new(Workers::start(options.threads, options.connections)?);
     let mut state = State::new(workers.clone());
     if let Some(inheritance) = inheritance {
-        state.apply(inheritance.sources);
+        state.apply(inheritance.config);
         for (port, socket) in inheritance.sockets {
             state.listen(port, socket);
         }
@@ -197,45 +196,27 @@ async fn answer(event: Event, state: &mut State, identity: Identity) -> Option<D
 
 fn reply(request: Request, state: &mut State, identity: Identity) -> Reply {
     match request {
-        Request::Hello => Reply::Hello(Identity {
-            serves_cluster: state.sources().has(Source::Cluster),
-            ..identity
-        }),
-        Request::Configure(source, config) => {
-            let mut sources = state.sources().clone();
-            sources.set(source, *config);
-            state.apply(sources);
-            let stats = state.stats(source);
+        Request::Hello => Reply::Hello(identity),
+        Request::Configure(config) => {
+            state.apply(*config);
+            let stats = state.stats();
             Reply::Applied(Applied {
                 version: stats.version,
                 problems: stats.problems,
                 unbound: stats.unbound,
             })
         }
-        Request::Check(config) => {
-            let mut sources = state.sources().clone();
-            sources.set(Source::Projects, *config);
-            Reply::Conflicts(sources.merge().conflicts)
-        }
         Request::CannotListen(port, reason) => {
             state.cannot_listen(port, reason);
             Reply::Noted
         }
-        Request::Stats(source) => Reply::Stats(Box::new(state.stats(source))),
+        Request::Stats => Reply::Stats(Box::new(state.stats())),
         Request::Probe(services) => {
             state.probe(&services);
             Reply::Noted
         }
         Request::Traffic => Reply::Traffic(state.traffic()),
-        Request::Withdraw(source) => {
-            let mut sources = state.sources().clone();
-            sources.remove(source);
-            if sources.is_empty() {
-                return Reply::Stopping;
-            }
-            state.apply(sources);
-            Reply::Noted
-        }
+        Request::Stop => Reply::Stopping,
         Request::Listen(_) | Request::TakeOver | Request::Serving => {
             Reply::Refused("not now".to_owned())
         }
@@ -248,7 +229,6 @@ fn identity() -> io::Result<Identity> {
         pid: std::process::id(),
         feature_level: model::FEATURE_LEVEL,
         executable: (executable.dev(), executable.ino()),
-        serves_cluster: false,
     })
 }
 

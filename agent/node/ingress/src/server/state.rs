@@ -21,7 +21,6 @@ use crate::evidence::probe::FrontPage;
 use crate::log::{self, FixedFields};
 use crate::proxy::{files, upstream};
 use crate::site::Site;
-use crate::sources::{Merged, Source, Sources};
 use crate::stats::{BackendStats, Counters, ServiceStats, SiteCounters, SiteTraffic, Stats};
 use crate::table::{CHALLENGES, Table};
 use crate::tls;
@@ -35,8 +34,6 @@ type SiteKey = (String, Vec<String>, String);
 /// The running configuration.
 pub(crate) struct State {
     workers: Arc<Workers>,
-    sources: Sources,
-    /// The configurations of the sources, merged.
     config: Config,
     ports: BTreeMap<u16, Port>,
     contexts: Ports,
@@ -62,7 +59,6 @@ impl State {
     pub(crate) fn new(workers: Arc<Workers>) -> Self {
         Self {
             workers,
-            sources: Sources::default(),
             config: Config::default(),
             ports: BTreeMap::new(),
             contexts: Ports::default(),
@@ -108,8 +104,8 @@ impl State {
         Duration::from_millis(routes.map(|route| route.timeout_ms).max().unwrap_or(0))
     }
 
-    pub(crate) fn sources(&self) -> &Sources {
-        &self.sources
+    pub(crate) fn config(&self) -> &Config {
+        &self.config
     }
 
     /// The ports that are listened on, and their sockets.
@@ -120,15 +116,10 @@ impl State {
             .collect()
     }
 
-    /// Applies the configurations as far as possible. The [statistics](Self::stats) have the
+    /// Applies a configuration as far as possible. The [statistics](Self::stats) have the
     /// problems.
-    pub(crate) fn apply(&mut self, sources: Sources) {
-        let Merged {
-            mut config,
-            conflicts,
-        } = sources.merge();
-        self.sources = sources;
-        self.mistakes = conflicts;
+    pub(crate) fn apply(&mut self, mut config: Config) {
+        self.mistakes.clear();
         self.front_pages.clear();
         for listener in &mut config.listeners {
             let mut earlier = self.config.listeners.iter();
@@ -304,7 +295,7 @@ impl State {
                 .traffic
                 .entry(traffic_key(route))
                 .or_insert_with(|| Arc::new(SiteCounters::new()));
-            if !route.is_only_probed && !route.is_standby {
+            if !route.is_only_probed {
                 traffic.set_maintenance(!route.options.maintenance.is_empty());
             }
             let target = Arc::new(Target {
@@ -327,9 +318,6 @@ impl State {
             if route.is_probed {
                 let page = FrontPage::new(route, target.clone(), listener.tls);
                 self.front_pages.push(Arc::new(page));
-            }
-            if route.is_standby {
-                continue;
             }
             let names = [&route.hosts[..], &route.options.redirect_from].concat();
             if !route.thumbprint.is_empty() {
@@ -417,7 +405,7 @@ impl State {
             .collect()
     }
 
-    pub(crate) fn stats(&self, source: Source) -> Stats {
+    pub(crate) fn stats(&self) -> Stats {
         let services = self.counters.iter().map(|(service, counters)| {
             // A task has a backend for each of its ports.
             let mut tasks: BTreeMap<&String, BackendStats> = BTreeMap::new();
@@ -430,15 +418,14 @@ impl State {
                 ..counters.stats(service, tasks.into_values().collect())
             }
         });
-        let all = Stats {
+        Stats {
             version: self.config.version,
             connections: self.workers.connections() as u64,
             problems: self.problems(),
             unbound: self.unbound(),
             lost_log_lines: log::lost(),
             services: services.collect(),
-        };
-        self.sources.select(source, all)
+        }
     }
 
     fn hints(&self, service: &str) -> Hints {

@@ -12,18 +12,18 @@ use tokio::net::UnixStream;
 use tokio::time::timeout;
 
 use super::state::State;
+use crate::config::Config;
 use crate::protocol::{
     HandoverState, Reply, Request, SOCKETS_PER_MESSAGE, receive, receive_sockets, send,
     send_sockets,
 };
-use crate::sources::Sources;
 
 /// How long either side waits for the other.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state that the old process hands over.
 pub(crate) struct InheritedState {
-    pub(crate) sources: Sources,
+    pub(crate) config: Config,
     pub(crate) sockets: BTreeMap<u16, TcpListener>,
     pub(crate) old: OldProcess,
 }
@@ -50,7 +50,7 @@ pub(crate) async fn ask(socket: &Path) -> io::Result<InheritedState> {
             sockets.extend(received);
         }
         Ok(InheritedState {
-            sources: handed.sources,
+            config: handed.config,
             sockets: handed
                 .ports
                 .into_iter()
@@ -91,7 +91,7 @@ pub(crate) async fn hand(mut stream: UnixStream, state: &State) -> io::Result<()
     let handed = async {
         let sockets = state.sockets();
         let message = HandoverState {
-            sources: state.sources().clone(),
+            config: state.config().clone(),
             ports: sockets.iter().map(|(port, _)| *port).collect(),
         };
         send(&mut stream, &Reply::Handed(Box::new(message))).await?;

@@ -1,7 +1,6 @@
 //! The service for `minictl` on this host.
 
 mod create;
-mod inherit;
 mod leave;
 mod open;
 mod rejoin;
@@ -58,12 +57,8 @@ impl Service for HostService {
         // If the client disconnects, finish anyway: a cluster must not be half created.
         let made = tokio::spawn(async move {
             let request = request.into_inner();
-            let is_new = !request.force_new_cluster;
-            let mut made = Host(daemon.clone()).make_cluster(request).await?;
+            let made = Host(daemon.clone()).make_cluster(request).await?;
             daemon.wait_ready().await;
-            if is_new {
-                inherit::from_host(daemon.options(), &mut made).await;
-            }
             Ok(Response::new(made))
         });
         made.await.map_err(internal)?
@@ -75,10 +70,9 @@ impl Service for HostService {
     ) -> RpcResult<EnsureClusterReply> {
         let daemon = self.host.0.clone();
         let ensured = tokio::spawn(async move {
-            let mut created = Host(daemon.clone()).ensure_cluster().await?;
-            if let Some(created) = &mut created {
+            let created = Host(daemon.clone()).ensure_cluster().await?;
+            if created.is_some() {
                 daemon.wait_ready().await;
-                inherit::from_host(daemon.options(), created).await;
             }
             Ok(Response::new(EnsureClusterReply { created }))
         });

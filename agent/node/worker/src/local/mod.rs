@@ -157,7 +157,7 @@ impl EngineExecutor {
             programmer: Arc::new(NetworkProgrammer::new(engine.clone(), tunnel.clone())),
             tunnel,
             docker_socket,
-            proxy: Proxy::new(engine.launcher(), ingress, engine.sites().ingress_socket()),
+            proxy: Proxy::new(engine.launcher(), ingress, engine.config().ingress_socket()),
             network_changes: NetworkChanges::default(),
             tasks: Mutex::default(),
             parties: Mutex::default(),
@@ -383,7 +383,7 @@ impl Executor for EngineExecutor {
         let id = container.to_owned();
         let count = move |inner: &Inner| {
             let found = absent(inner.engine.containers().get(&id))?;
-            Ok(found.map(|found| found.traffic_with(waited, |_| is_site)))
+            Ok(found.map(|found| found.traffic(waited, |_| is_site)))
         };
         self.for_container(container, "counting connections", count)
             .await

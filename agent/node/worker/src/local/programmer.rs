@@ -112,7 +112,7 @@ impl NetworkProgrammer {
             reservations::kept_from_proxy(networks, &ports)
         };
         ports.retain(|port| !holders.contains_key(port));
-        networks.open_ports(network::Ingress::Cluster, &ports)?;
+        networks.open_ports(&ports)?;
         Ok(holders)
     }
 

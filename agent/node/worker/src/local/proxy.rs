@@ -1,5 +1,5 @@
 //! The HTTP proxy of this node: a process of its own, started when there is something to serve and
-//! stopped when neither the cluster nor a project needs it. One that dies is started again.
+//! stopped when no service needs it. One that dies is started again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use api::v1::Problem;
-use ingress::{Client, Config, Error, Listener, Source, Stats};
+use ingress::{Client, Config, Error, Listener, Stats};
 use sys::process::pidfd;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::sleep;
@@ -110,7 +110,7 @@ impl Proxy {
     /// Has the proxy probe some services. One that can't counts no probes, which the leader sees.
     pub(super) async fn probe(&self, services: Vec<String>) {
         let probed = async {
-            let mut client = Client::connect(&self.0.socket, Source::Cluster).await?;
+            let mut client = Client::connect(&self.0.socket).await?;
             client.probe(services).await
         };
         if let Err(error) = probed.await {
@@ -172,8 +172,8 @@ impl Proxy {
         if config.listeners.is_empty() {
             state.client = None;
             // Only a running proxy needs stopping.
-            if let Ok(client) = Client::connect(&self.0.socket, Source::Cluster).await {
-                client.withdraw().await?;
+            if let Ok(client) = Client::connect(&self.0.socket).await {
+                client.stop().await?;
             }
             state.served = true;
             return Ok(Vec::new());
@@ -211,7 +211,7 @@ impl Proxy {
             socket,
             ..
         } = &*self.0;
-        let mut client = Client::ensure(launcher, program, socket, Source::Cluster).await?;
+        let mut client = Client::ensure(launcher, program, socket).await?;
         let applied = client.apply(config).await?;
         let pid = client.pid().await?;
         state.client = Some(client);

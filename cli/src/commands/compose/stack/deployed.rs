@@ -16,6 +16,8 @@ pub(crate) struct Stack {
     pub(super) client: Client,
     pub(super) name: String,
     pub(super) view: Option<StackView>,
+    /// False on a server whose first deployment has yet to make it a cluster.
+    pub(super) has_cluster: bool,
 }
 
 /// A task of a stack.
@@ -28,7 +30,20 @@ pub(super) struct Replica {
 
 impl Stack {
     pub(crate) fn new(client: Client, name: String, view: Option<StackView>) -> Self {
-        Stack { client, name, view }
+        Stack {
+            client,
+            name,
+            view,
+            has_cluster: true,
+        }
+    }
+
+    /// Returns the first stack of a server that belongs to no cluster yet.
+    pub(crate) fn before_cluster(client: Client, name: String) -> Self {
+        Stack {
+            has_cluster: false,
+            ..Stack::new(client, name, None)
+        }
     }
 
     /// Returns the stack as it is now.

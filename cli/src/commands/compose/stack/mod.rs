@@ -9,6 +9,7 @@ mod deployed;
 mod deployments;
 mod down;
 mod exec;
+mod first;
 mod information;
 mod logs;
 mod operation;
@@ -38,6 +39,10 @@ pub(super) fn perform(
 ) -> Outcome {
     use ComposeCommand as Verb;
     let instead = match command {
+        Verb::Plan(_) if !stack.has_cluster => return first::plan(stack, source),
+        Verb::Up(_) | Verb::Create(_) if !stack.has_cluster && source.args.dry_run => {
+            return first::plan(stack, source).map(|_| 0);
+        }
         Verb::Up(args) => return up::up(args, stack, source, invocation),
         Verb::Down(args) => return down::down(args, stack, source),
         Verb::Create(args) => return up::create(args, stack, source, invocation),

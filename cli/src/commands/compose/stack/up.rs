@@ -227,6 +227,9 @@ impl UpRequest<'_> {
             stack: stack.name.clone(),
             ..source.request(self.services)?
         };
+        if !stack.has_cluster {
+            super::first::create_cluster(&request, invocation)?;
+        }
         if options.prune {
             check_prune(stack, &outline(request.clone())?)?;
         }

@@ -280,11 +280,6 @@ impl Trial {
         }
     }
 
-    /// Notes that another task of the release has lasted, so that the new ones only have to answer.
-    pub fn note_lasted(&mut self) {
-        self.limits.monitor = Duration::ZERO;
-    }
-
     /// Asks for new answers of all sites, from a release that has lasted already. If they have
     /// visitors, those get a few seconds to try it too.
     pub fn repeat(&mut self) {

@@ -28,13 +28,6 @@ impl Writers {
                         self.shared_by_projects.insert(volume);
                     }
                 }
-                // The volume of the earlier deployment need not be that of the file.
-                Action::ProjectRollback(_, node, _) => {
-                    let copies = line.before.host(*node).copies.iter();
-                    let volumes = copies.map(|copy| copy.volume.clone());
-                    self.shared_by_projects
-                        .extend(volumes.filter(|volume| reply.warns_about(volume)));
-                }
                 Action::Volume(
                     _,
                     VolumeAction::Failover(_)

@@ -156,7 +156,6 @@ impl Simulation {
             Action::Wait => self.run_for(FAILOVER),
             Action::ProjectUp(..)
             | Action::ProjectRun(..)
-            | Action::ProjectRollback(..)
             | Action::StackRun { .. }
             | Action::Restart(_)
             | Action::Clone(_)

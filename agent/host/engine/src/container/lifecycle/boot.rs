@@ -113,7 +113,6 @@ impl Containers<'_> {
     }
 
     fn stop_for_host(&self, record: &Record, before_signal: &impl Fn(&Container)) -> Result<()> {
-        let _withdrawal = self.drain(record, None);
         // The stop itself reports a container that can't be read.
         if let Ok(container) = self.get(&record.id) {
             before_signal(&container);
@@ -126,7 +125,7 @@ impl Containers<'_> {
         }
         let goal = DesiredState::Stopped(StoppedBy::Host);
         let timeout = record.spec.container.stop_timeout.map(limit_grace_period);
-        stop::stop_now(self.base, &record, timeout, goal, false).map(drop)
+        stop::stop(self.base, &record, timeout, goal).map(drop)
     }
 }
 

@@ -7,7 +7,7 @@ use spec::resources::Resources;
 use sys::files::Durable;
 
 use crate::base::Base;
-use crate::container::lifecycle::{connect, handover, update};
+use crate::container::lifecycle::{connect, update};
 use crate::error::{Error, Result};
 use crate::record::{Record, records};
 use crate::state::json;
@@ -19,8 +19,6 @@ pub(crate) enum Change {
     /// The container is being connected to this network, or disconnected from it. If that is
     /// interrupted, it is disconnected.
     Network(String),
-    /// It takes over from the container with this ID. If that is interrupted, it is done again.
-    TakeOver(String),
     /// Its limits are being changed. If that is interrupted, it is done again.
     Limits {
         /// All limits as they were before the change.
@@ -64,7 +62,6 @@ pub(crate) fn resume(base: &Base, id: &str) -> Result<()> {
     };
     match change {
         Change::Network(network) => connect::detach(base, record, &network),
-        Change::TakeOver(predecessor) => handover::complete(base, record, &predecessor),
         Change::Limits { before, requested } => {
             record.spec.container.resources = *before;
             match update::apply(base, &record, &requested) {

@@ -123,7 +123,6 @@ pub(crate) fn detach(base: &Base, record: Record, network: &str) -> Result<()> {
         // address.
         update_files(base, &record, &present, &kept)?;
         base.networks.leave(&record.id, network, &namespace)?;
-        crate::networking::services::update_after_removal(base, &present);
         if let Some(left) = present.iter().find(|endpoint| endpoint.network == network) {
             events::record(base, Event::endpoint("disconnect", left));
         }

@@ -66,10 +66,6 @@ fn create_from(
     health: Option<HealthCheck>,
 ) -> Result<Record> {
     let env = environment(&spec.env_files, &spec.container.env)?;
-    for (port, _) in spec.http.iter().flat_map(|site| &site.ports) {
-        spec::own_ports::check_for_ingress(*port)
-            .map_err(|error| Error::Invalid(error.to_string()))?;
-    }
     let labels = labels(spec)?;
     let merged = merge(&image::config(image), spec, env, labels)?;
     let (id, lock) = claim(base)?;

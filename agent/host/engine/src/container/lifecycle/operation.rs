@@ -8,8 +8,6 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Child;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::Base;
 use crate::error::{Error, Result};
 use crate::record::id;
@@ -19,23 +17,12 @@ use crate::state::lock::Lock;
 use crate::state::private::private_directory;
 use crate::state::{json, lock};
 
-/// A replica of a project that is stopped only for a moment. It has to run again if the command
-/// that has stopped it dies.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Downtime {
-    /// The ID of the replica's container.
-    pub container: String,
-    /// The ID of the container that is to replace it, and has to be removed first.
-    pub successor: Option<String>,
-}
-
 /// An operation on a container. If this process dies before the value is dropped, another process
 /// takes over.
 #[derive(Debug)]
-pub struct Operation<'a> {
+pub(crate) struct Operation<'a> {
     base: &'a Base,
     pub(super) container: String,
-    pub(super) downtime: Option<Downtime>,
     path: PathBuf,
     launcher: Option<Child>,
     _lock: Lock,
@@ -43,9 +30,9 @@ pub struct Operation<'a> {
 
 impl<'a> Operation<'a> {
     /// Begins an operation, and starts the process that waits for it.
-    pub(crate) fn begin(base: &'a Base, id: &str, downtime: Option<Downtime>) -> Result<Self> {
+    pub(crate) fn begin(base: &'a Base, id: &str) -> Result<Self> {
         let name = new_name(id)?;
-        let mut operation = Self::create(base, &name, downtime)?;
+        let mut operation = Self::create(base, &name)?;
         operation.launcher = Some(base.spawn_internal("finish", &name)?);
         Ok(operation)
     }
@@ -53,7 +40,7 @@ impl<'a> Operation<'a> {
     /// Begins an operation that kills the container at once. It needs no process of its own,
     /// because the monitor's exit command takes the remaining steps.
     pub(crate) fn begin_kill(base: &'a Base, id: &str) -> Result<Self> {
-        Self::create(base, &new_name(id)?, None)
+        Self::create(base, &new_name(id)?)
     }
 
     /// Waits until nobody works on an operation, and takes it over; `None` if it is finished.
@@ -63,49 +50,35 @@ impl<'a> Operation<'a> {
             return Ok(None);
         };
 
-        let downtime = match json::read(&path) {
-            // The file of most operations is empty.
-            Err(Error::Damaged { .. }) => None,
-            read => read?,
-        };
-
         Ok(Some(Operation {
             base,
             container: container_of(name).to_owned(),
-            downtime,
             path,
             launcher: None,
             _lock: lock,
         }))
     }
 
-    fn create(base: &'a Base, name: &str, downtime: Option<Downtime>) -> Result<Self> {
+    fn create(base: &'a Base, name: &str) -> Result<Self> {
         let directory = base.layout.operations();
         private_directory(&directory).map_err(Error::io("make", &directory))?;
         let path = directory.join(name);
         // Until the file is locked, another command may take it for abandoned and remove it.
-        let mut operation = loop {
+        loop {
             fs::write(&path, "").map_err(Error::io("create", &path))?;
             if let Some(operation) = Self::inherit(base, name)? {
-                break operation;
+                return Ok(operation);
             }
-        };
-
-        if let Some(downtime) = &downtime {
-            let text = serde_json::json!(downtime).to_string();
-            fs::write(&path, text).map_err(Error::io("write", &path))?;
         }
-        operation.downtime = downtime;
-        Ok(operation)
     }
 }
 
 impl Drop for Operation<'_> {
-    /// Leaves the file to the background process if steps remain, as for a worker in overtime.
+    /// Leaves the file to the background process if steps remain.
     fn drop(&mut self) {
         let layout = &self.base.layout;
-        let is_open = self.downtime.is_none()
-            && stored::read(layout, &self.container).is_ok_and(|state| state.has_open_operation());
+        let is_open =
+            stored::read(layout, &self.container).is_ok_and(|state| state.has_open_operation());
         if !is_open {
             // If this fails, the background process finds that nothing is left to do.
             let _ = json::remove(&self.path);

@@ -153,7 +153,7 @@ pub(super) fn send(base: &Base, record: &Record, signal: i32) -> Result<()> {
 
 /// Whether the process that gets a container's stop signal has a handler for it. That is `first`,
 /// its process 1, or the child of an init.
-pub(super) fn has_stop_handler(base: &Base, record: &Record, first: i32) -> bool {
+pub(crate) fn has_stop_handler(base: &Base, record: &Record, first: i32) -> bool {
     let Ok(signal) = spec::signal::parse(&record.process.stop_signal) else {
         return false;
     };

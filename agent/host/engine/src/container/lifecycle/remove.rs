@@ -12,14 +12,12 @@ use crate::container::lifecycle::stop;
 use crate::container::log_forwarding;
 use crate::error::{Error, Result};
 use crate::events::{self, Event};
-use crate::networking::services;
 use crate::record::lifecycle::stored::{self, StoredState};
 use crate::record::lifecycle::{DesiredState, Input, Phase, Step};
 use crate::record::{
     ExitStatus, MountKind, Record, Status, id, observe, orphan, records, running, short,
 };
 use crate::run;
-use crate::sites::Sites;
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume::{self, Volumes, crash};
@@ -139,8 +137,6 @@ fn locked(base: &Base, state: &mut StoredState<'_>, volumes: bool) -> Result<()>
     log_forwarding::remove_if_sent(layout, &record.id)?;
     json::remove_tree(&layout.container(&record.id))?;
     events::record(base, Event::container("destroy", record));
-    // This frees its ports at once. Otherwise the controller does that when it sees the event.
-    let _ = Sites::new(base).update(record);
     Ok(())
 }
 
@@ -214,7 +210,6 @@ pub(crate) fn tear_down(base: &Base, id: &str) -> Result<()> {
     run::delete(&base.runtime, id)?;
     let endpoints = base.networks.endpoints_of(id)?;
     base.networks.release(id)?;
-    services::update_after_removal(base, &endpoints);
     for endpoint in &endpoints {
         events::record(base, Event::endpoint("disconnect", endpoint));
     }

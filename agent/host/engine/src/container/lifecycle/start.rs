@@ -31,7 +31,6 @@ use crate::record::request::{RunSpec, Stdio};
 use crate::record::{Container, MountKind, Record, exit_file, health, orphan, records, restart};
 use crate::rootfs::{self, mount_points};
 use crate::run;
-use crate::sites::Sites;
 use crate::state::json;
 use crate::state::lock::Lock;
 use crate::volume::mounted::PreparedVolumes;
@@ -103,7 +102,7 @@ fn turn_stop_into_restart<'a>(base: &'a Base, record: &Record) -> Result<Option<
         return Ok(None);
     }
 
-    let operation = Operation::begin(base, &record.id, None)?;
+    let operation = Operation::begin(base, &record.id)?;
     if let Some(_lock) = Lock::wait(&layout.container(&record.id))? {
         StoredState::open(layout, record)?.apply(Input::KeepRunning)?;
     }
@@ -337,12 +336,6 @@ fn run_once(
     let ignored = run::ignored_limit(&base.runtime, &record.id, limits);
     network.warnings.extend(ignored);
     network.warnings.extend(emptied);
-    network.warnings.extend(
-        Sites::new(base)
-            .update(record)
-            .err()
-            .map(|error| sys::error::chain(&error)),
-    );
     Ok((attach, network.warnings))
 }
 

@@ -16,7 +16,6 @@ use sys::files::if_there;
 use sys::lock::wait_until_free;
 
 use crate::base::Base;
-use crate::container::Containers;
 use crate::container::lifecycle::operation::Operation;
 use crate::container::lifecycle::process::{
     KILL_TIMEOUT, Process, has_stop_handler, process, send,
@@ -37,67 +36,19 @@ const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// The goal of a stop by a person.
 pub(crate) const BY_PERSON: DesiredState = DesiredState::Stopped(StoppedBy::Person);
 
-/// The result of a stop signal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stopped {
-    /// The container has ended. The loss is set if it had to be killed.
-    Ended(Option<Loss>),
-    /// It is a worker that is finishing a job: see [`Containers::overtime`].
-    InOvertime,
-}
-
-impl Containers<'_> {
-    /// Works like [`stop`](Self::stop) for a container that the caller has drained. With
-    /// `allows_overtime`, a worker that is finishing a job is left for the caller to kill.
-    pub fn stop_drained(
-        &self,
-        id: &str,
-        timeout: Option<i64>,
-        allows_overtime: bool,
-    ) -> Result<Stopped> {
-        let record = records::find(&self.base.layout, id)?;
-        stop_now(self.base, &record, timeout, BY_PERSON, allows_overtime)
-    }
-
-    /// Returns the time since a worker in overtime got its signal; `None` for any other container.
-    pub fn overtime(&self, id: &str) -> Result<Option<Duration>> {
-        let uptime = host::uptime()?;
-        let stop = stored::read(&self.base.layout, id)?.stop();
-        Ok(stop
-            .filter(|stop| stop.is_in_overtime && running::status(&self.base.runtime, id).is_some())
-            .and_then(|stop| stop.signalled_at)
-            .map(|signalled_at| uptime.saturating_sub(signalled_at)))
-    }
-}
-
-/// Drains and stops a container, on the way to `goal`. Returns what that has cut short.
+/// Stores that a container is to stop on the way to `goal`, and stops it. Returns the loss if it
+/// had to be killed.
 pub(crate) fn stop(
     base: &Base,
     record: &Record,
     timeout: Option<i64>,
     goal: DesiredState,
-) -> Result<Vec<Loss>> {
-    let (_withdrawal, of_drain) = Containers::new(base).drain(record, timeout).unzip();
-    let mut losses: Vec<Loss> = of_drain.into_iter().flatten().collect();
-    if let Stopped::Ended(of_kill) = stop_now(base, record, timeout, goal, false)? {
-        losses.extend(of_kill);
-    }
-    Ok(losses)
-}
-
-/// Stores that a container is to stop, and stops it.
-pub(crate) fn stop_now(
-    base: &Base,
-    record: &Record,
-    timeout: Option<i64>,
-    goal: DesiredState,
-    allows_overtime: bool,
-) -> Result<Stopped> {
+) -> Result<Option<Loss>> {
     let Some(lock) = Lock::wait(&base.layout.container(&record.id))? else {
-        return Ok(Stopped::Ended(None));
+        return Ok(None);
     };
     wait_while_starting(base, record)?;
-    let termination = termination(base, record, timeout, allows_overtime)?;
+    let termination = termination(record, timeout)?;
     let mut state = remove::open_state(base, record)?;
     let was_running = state.get().run().is_some();
     let was_active = was_running || state.get().is_restarting();
@@ -105,11 +56,11 @@ pub(crate) fn stop_now(
     // A restart has begun its own operation, which lasts longer.
     let mut _operation = None;
     if was_running && goal != DesiredState::Restarted {
-        _operation = if_possible(Operation::begin(base, &record.id, None));
+        _operation = if_possible(Operation::begin(base, &record.id));
     }
     state.apply(Input::End(goal, Some(termination)))?;
     let is_on_disk = state.is_on_disk();
-    let stopped = take_steps(base, record, lock)?;
+    let loss = take_steps(base, record, lock)?;
     if was_active {
         events::record(base, Event::container("stop", record));
     }
@@ -120,7 +71,7 @@ pub(crate) fn stop_now(
             record.name
         )));
     }
-    Ok(stopped)
+    Ok(loss)
 }
 
 /// A host that has no room for another file or process must still be able to stop a container.
@@ -131,38 +82,24 @@ pub(crate) fn if_possible(operation: Result<Operation<'_>>) -> Option<Operation<
     operation.ok()
 }
 
-/// Takes the remaining steps of a stop that has begun, including any overtime.
+/// Takes the remaining steps of a stop that has begun.
 pub(crate) fn finish(base: &Base, record: &Record) -> Result<()> {
-    while let Some(lock) = Lock::wait(&base.layout.container(&record.id))? {
+    if let Some(lock) = Lock::wait(&base.layout.container(&record.id))? {
         wait_while_starting(base, record)?;
         remove::open_state(base, record)?;
-        if take_steps(base, record, lock)? != Stopped::InOvertime {
-            break;
-        }
+        take_steps(base, record, lock)?;
     }
     Ok(())
 }
 
-fn termination(
-    base: &Base,
-    record: &Record,
-    timeout: Option<i64>,
-    allows_overtime: bool,
-) -> Result<Termination> {
+fn termination(record: &Record, timeout: Option<i64>) -> Result<Termination> {
     let timeout = timeout.or(record.spec.container.stop_timeout);
-    let program = Program {
-        // A server closes its ports when it gets the signal, so this can't be asked later.
-        is_worker: allows_overtime && Containers::new(base).get(&record.id)?.is_worker(),
-        // This is checked when the grace period is over.
-        handles_signal: true,
-    };
     Ok(Termination {
         signal: spec::signal::parse(&record.process.stop_signal)?,
         grace: match timeout {
             Some(seconds) => u64::try_from(seconds).ok().map(Duration::from_secs),
             None => Some(GRACE_PERIOD),
         },
-        allows_overtime: program.gets_overtime(timeout.is_some()),
     })
 }
 
@@ -191,7 +128,7 @@ pub(crate) fn wait_while_starting(base: &Base, record: &Record) -> Result<()> {
 
 /// Signals, awaits and kills the current run as its stored state says, and cleans up. The
 /// container's lock is released while the process is waited for.
-fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Stopped> {
+fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Option<Loss>> {
     let process = process(base, record)?;
     let has_handler = |process: &Process| has_stop_handler(base, record, process.pid);
     let mut handler = HandlerWatch::new(process.as_ref().is_some_and(has_handler));
@@ -229,13 +166,9 @@ fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Stopped> {
             }
             Step::Kill(termination) => {
                 let program = Program {
-                    is_worker: termination.allows_overtime,
+                    is_worker: false,
                     handles_signal,
                 };
-                if program.is_worker && program.handles_signal {
-                    state.apply(Input::OvertimeGranted)?;
-                    return Ok(Stopped::InOvertime);
-                }
 
                 send(base, record, libc::SIGKILL)?;
                 drop(lock.take());
@@ -251,7 +184,7 @@ fn take_steps(base: &Base, record: &Record, lock: Lock) -> Result<Stopped> {
     drop(lock);
     wait_for_monitor(base, record)?;
     tidy(base, record)?;
-    Ok(Stopped::Ended(loss))
+    Ok(loss)
 }
 
 /// Stores that a container is to be removed, kills it, and waits for its monitor. The caller holds
@@ -260,7 +193,6 @@ pub(crate) fn kill_for_removal(base: &Base, record: &Record, volumes: bool) -> R
     let at_once = Termination {
         signal: libc::SIGKILL,
         grace: Some(Duration::ZERO),
-        allows_overtime: false,
     };
     let process = process(base, record)?;
     let removal = Input::End(DesiredState::Removed { volumes }, Some(at_once));

@@ -10,9 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio as Stream;
 use std::time::{Duration, Instant};
 
-use safeguards::backup::{
-    Action, BackupJob, BackupSelector, Cause, Failure, Outcome, Report, Restore,
-};
+use safeguards::backup::{Action, BackupSelector, Cause, Failure, Outcome, Report, Restore};
 use spec::ContainerConfig;
 use spec::health::HealthCheck;
 use spec::mode::PullPolicy;
@@ -58,8 +56,7 @@ impl Backups<'_> {
         let path = self.base.layout.drill_lock();
         let locked = sys::lock::open(&path).and_then(sys::lock::Lock::wait);
         let _lock = locked.map_err(Error::io("lock", &path))?;
-        let outcome = self.try_owners(volumes, &guard);
-        self.record(&volumes[0], BackupJob::Drill, outcome)
+        self.try_owners(volumes, &guard)
     }
 
     /// Removes the container and the files of a drill whose process was killed.

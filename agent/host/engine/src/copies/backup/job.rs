@@ -16,6 +16,7 @@ use sys::debug_log::Logged;
 use sys::error::chain;
 use sys::root::read_at_most;
 
+use crate::TASK_LABEL;
 use crate::base::Base;
 use crate::copies::handle::Backups;
 use crate::error::{Error, Result};
@@ -23,7 +24,6 @@ use crate::record::Record;
 use crate::state::lock::Lock;
 use crate::state::{json, lock};
 use crate::volume::Volume;
-use crate::{COMPOSE_PROJECT_LABEL, TASK_LABEL};
 
 /// How often work looks whether it was cancelled.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -59,8 +59,6 @@ pub struct BackupTarget {
 pub enum Author {
     /// A person on this host, who may use any container.
     Person,
-    /// The compose project with this name.
-    Project(String),
     /// The services of a cluster that have the tasks with these IDs.
     Tasks(Vec<String>),
 }
@@ -71,7 +69,6 @@ impl Author {
         let labels = &record.spec.container.labels;
         match self {
             Author::Person => true,
-            Author::Project(name) => labels.get(COMPOSE_PROJECT_LABEL) == Some(name),
             Author::Tasks(ids) => labels.get(TASK_LABEL).is_some_and(|id| ids.contains(id)),
         }
     }
@@ -84,6 +81,21 @@ pub struct NestedVolume {
     pub path: PathBuf,
     /// The anonymous volume.
     pub volume: Volume,
+}
+
+impl Backups<'_> {
+    /// Describes the backups that a person asks for at a destination. The volume need not exist.
+    pub fn by_hand(&self, volume: Volume, destination: Destination) -> Result<BackupTarget> {
+        Ok(BackupTarget {
+            nested: self.nested_volumes(&volume, &[])?,
+            owner_id: volume.id(),
+            volume,
+            destination,
+            plan: Plan::default(),
+            history: History::default(),
+            author: Author::Person,
+        })
+    }
 }
 
 impl BackupTarget {

@@ -6,11 +6,7 @@ mod job;
 mod mounts;
 mod owners;
 mod save;
-mod schedule;
-mod scheduled;
 
 pub use job::{Author, BackupTarget, CancelOnDrop, Cancellation, NestedVolume};
 pub(super) use job::{JobGuard, directory};
 pub use save::BackupResults;
-pub(super) use schedule::SCHEDULE;
-pub use schedule::{BackupSchedule, ScheduledBackups};

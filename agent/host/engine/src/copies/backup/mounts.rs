@@ -1,6 +1,6 @@
 //! Finds out from the containers of this host what belongs into the backups of a volume.
 
-use safeguards::backup::{Content, UncoveredMounts, WrittenMount, left_out, nested};
+use safeguards::backup::{Content, WrittenMount, nested};
 use spec::mount::is_system_path;
 use spec::volume::TARGET_LABEL;
 
@@ -27,36 +27,6 @@ impl Backups<'_> {
             }
         }
         Ok(found)
-    }
-
-    /// Returns the mounts of a container that the backups of its volumes leave out.
-    pub fn left_out(&self, record: &Record) -> Result<Option<UncoveredMounts>> {
-        let mut plans = Vec::new();
-        for volume in Volumes::new(self.base).written_by(record)? {
-            if let Some(scheduled) = self.scheduled(&volume)? {
-                plans.push((volume, scheduled.schedule.plan));
-            }
-        }
-        if plans.is_empty() {
-            return Ok(None);
-        }
-        let mut mounts = self.written_mounts(record)?;
-        // Of several containers with a volume of their own at one path, only one is backed up.
-        for (volume, plan) in &plans {
-            let included = self.nested_volumes(volume, &plan.without)?;
-            for own in nested(&mounts, &volume.name, &plan.without) {
-                if included.iter().all(|other| other.volume.name != own.volume) {
-                    let content = Content::Anonymous(own.volume.clone());
-                    for mount in mounts.iter_mut().filter(|mount| mount.content == content) {
-                        mount.content = Content::Named(own.volume.clone());
-                    }
-                }
-            }
-        }
-        Ok(left_out(&mounts, |name| {
-            let (_, plan) = plans.iter().find(|(volume, _)| volume.name == name)?;
-            Some(&plan.without[..])
-        }))
     }
 
     /// Returns the containers that can write to a volume, those that stand best for its service

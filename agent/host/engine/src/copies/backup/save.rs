@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use safeguards::backup::{
-    Action, BackupJob, Failure, Outcome, Report, SafetyOverride, SaveRequest,
-};
+use safeguards::backup::{Action, Failure, Outcome, Report, SafetyOverride, SaveRequest};
 use safeguards::provenance::Provenance;
 use sys::error::chain;
 
@@ -49,21 +47,11 @@ impl Backups<'_> {
         lent: &mut Option<Capture>,
         cancellation: &Cancellation,
     ) -> BackupResults {
-        let results = self
-            .upload(volumes, safety_override, lent, cancellation)
+        self.upload(volumes, safety_override, lent, cancellation)
             .unwrap_or_else(|failure| BackupResults {
                 outcomes: vec![Err(failure); volumes.len()],
                 paused: Duration::ZERO,
-            });
-
-        let mut outcomes = Vec::new();
-        for (target, outcome) in volumes.iter().zip(results.outcomes) {
-            outcomes.push(self.record(target, BackupJob::BackUp, outcome));
-        }
-        BackupResults {
-            outcomes,
-            paused: results.paused,
-        }
+            })
     }
 
     /// Copies and uploads the volumes. An error concerns all of them.
@@ -231,8 +219,7 @@ impl Backups<'_> {
 
     /// Finds out whether a backup could be made, without making one.
     pub fn probe(&self, of: &BackupTarget) -> Outcome {
-        let outcome = self.run_job(of, Action::Probe(None), &JobGuard::default());
-        self.record(of, BackupJob::Probe, outcome)
+        self.run_job(of, Action::Probe(None), &JobGuard::default())
     }
 
     /// Checks that all backups of a volume are complete, and reads some
@@ -244,7 +231,6 @@ impl Backups<'_> {
         cancellation: &Cancellation,
     ) -> Outcome {
         let guard = JobGuard::wait(self.base, std::slice::from_ref(of), cancellation)?;
-        let outcome = self.run_job(of, Action::ReadBack(parts), &guard);
-        self.record(of, BackupJob::ReadBack, outcome)
+        self.run_job(of, Action::ReadBack(parts), &guard)
     }
 }

@@ -12,7 +12,6 @@ mod tests;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use safeguards::stop::OVERTIME;
 use serde::{Deserialize, Serialize};
 use spec::restart::RestartPolicy;
 
@@ -22,9 +21,6 @@ use crate::record::{Backoff, ExitStatus, State, Status};
 pub const UNKNOWN_EXIT_CODE: i32 = 255;
 /// The exit code of a container whose monitor was killed: the kernel kills its processes too.
 const KILLED: i32 = 137;
-/// The command that waits for a worker kills it when its overtime ends, and reports that. Other
-/// processes leave it this much time to do so.
-const OVERTIME_MARGIN: Duration = Duration::from_secs(5);
 
 /// The stored state of a container.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,8 +94,6 @@ pub(crate) struct Termination {
     pub(crate) signal: i32,
     /// The time from the signal to SIGKILL; `None` is endless.
     pub(crate) grace: Option<Duration>,
-    /// Whether the process may finish its job after that time, if it handles the signal.
-    pub(crate) allows_overtime: bool,
 }
 
 /// A stop that has begun. Its times count from the boot, so setting the clock doesn't move them.
@@ -108,7 +102,6 @@ pub(crate) struct Stop {
     pub(crate) termination: Termination,
     pub(crate) signalled_at: Option<Duration>,
     pub(crate) kill_at: Option<Duration>,
-    pub(crate) is_in_overtime: bool,
     pub(crate) is_by_host: bool,
 }
 
@@ -132,7 +125,6 @@ pub(crate) enum Input {
     End(DesiredState, Option<Termination>),
     /// The stop signal was sent at this time since the boot.
     Signalled(Duration),
-    OvertimeGranted,
     Launching(StartedBy),
     Launched(ProcessIdentity),
     StartFailed {
@@ -181,13 +173,6 @@ impl Lifecycle {
                         .map(|grace| uptime.saturating_add(grace));
                     stop.signalled_at = Some(uptime);
                     stop.kill_at = earliest(stop.kill_at, own);
-                }
-            }
-            Input::OvertimeGranted => {
-                if let Some(stop) = self.stop_mut() {
-                    stop.is_in_overtime = true;
-                    stop.termination.allows_overtime = false;
-                    stop.kill_at = stop.signalled_at.map(|at| at + OVERTIME + OVERTIME_MARGIN);
                 }
             }
             Input::Launching(by) if !is_running => self.launch(by, now),
@@ -377,14 +362,12 @@ impl Lifecycle {
             termination,
             signalled_at: None,
             kill_at: None,
-            is_in_overtime: false,
             is_by_host: goal == DesiredState::Stopped(StoppedBy::Host),
         };
 
         if let Some(first) = run.stop {
             stop.kill_at = first.kill_at;
             stop.is_by_host |= first.is_by_host;
-            stop.termination.allows_overtime &= first.termination.allows_overtime;
             if first.signalled_at.is_none() {
                 stop.termination.grace = earliest(termination.grace, first.termination.grace);
             }

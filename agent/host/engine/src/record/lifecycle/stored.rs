@@ -97,7 +97,7 @@ impl<'a> StoredState<'a> {
         // After a power cut, it makes no difference how far a run had come.
         let is_progress = matches!(
             input,
-            Input::Launched(_) | Input::Signalled(_) | Input::OvertimeGranted | Input::TornDown
+            Input::Launched(_) | Input::Signalled(_) | Input::TornDown
         );
         let before = self.get().clone();
         let after = before

@@ -301,7 +301,6 @@ fn end(goal: DesiredState, grace: Duration) -> Input {
     let termination = Termination {
         signal: libc::SIGTERM,
         grace: Some(grace),
-        allows_overtime: false,
     };
     Input::End(goal, Some(termination))
 }

@@ -1,0 +1,53 @@
+//! Reports the problems of containers that are no tasks, such as those of `minictl run` and of
+//! projects, so that the cluster's alerts cover them.
+
+use std::time::Duration;
+
+use api::v1::Problem;
+use diagnosis::Subject;
+use engine::{Config, Engine};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::daemon::{Daemon, Phase};
+use crate::work;
+
+/// A check reads the records of all containers, and an alert waits for two minutes by default.
+const INTERVAL: Duration = Duration::from_secs(30);
+
+/// Runs for as long as the daemon lives.
+pub(crate) async fn report_problems(daemon: Daemon) {
+    loop {
+        sleep(INTERVAL).await;
+        let Phase::Member(member) = daemon.phase() else {
+            continue;
+        };
+
+        // After a failure, the last report stays: an empty one would say that all is well.
+        let config = work::config(daemon.options());
+        match spawn_blocking(|| check(config)).await {
+            Ok(Ok(problems)) => member.worker().report_containers(problems),
+            Ok(Err(error)) => tracing::warn!(%error, "can't check this host's containers"),
+            Err(error) => tracing::warn!(%error, "can't check this host's containers"),
+        }
+    }
+}
+
+fn check(config: Config) -> engine::Result<Vec<Problem>> {
+    let engine = Engine::open(config)?;
+    let containers = engine.containers().list(true)?;
+
+    let mut reports = Vec::new();
+    for problem in checkup::of_containers(&engine, &containers) {
+        if let Subject::Container(container) = &problem.subject
+            && problem.needs_action()
+        {
+            reports.push(Problem {
+                container: container.name.clone(),
+                text: problem.to_string(),
+                ..Problem::default()
+            });
+        }
+    }
+    Ok(reports)
+}
