@@ -9,7 +9,7 @@ use clap::Args;
 use client::saved::DEFAULT;
 use client::{Client, Endpoint, Target};
 use compose::Project;
-use model::{Platform, StackSpec};
+use model::{Platform, ServiceSpec, StackSpec};
 use registries::auth::Credentials;
 use registries::digest::Digest;
 use registries::reference::Reference;
@@ -96,6 +96,15 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
         &self,
         project: &Project,
         stack: &mut StackSpec,
+        is_plan: bool,
+        invocation: &Invocation,
+    ) -> Result<(), Failure>;
+
+    /// Gives a stack the images of this host that no registry has. For a plan, nothing is pushed.
+    fn send_own_images(
+        &self,
+        stack: &mut StackSpec,
+        running: &[ServiceSpec],
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<(), Failure>;

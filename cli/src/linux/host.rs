@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use compose::Project;
 use console::print_error;
 use engine::{Config, Credentials, Engine, PullOptions, Reference};
-use model::{Platform, StackSpec};
+use model::{Platform, ServiceSpec, StackSpec};
 use nix::sys::stat::{Mode, umask};
 
 use crate::commands::stack;
@@ -100,6 +100,20 @@ impl ThisHost for Linux {
         invocation: &Invocation,
     ) -> Result<(), Failure> {
         stack::build::build(project, stack, is_plan, invocation)
+    }
+
+    fn send_own_images(
+        &self,
+        stack: &mut StackSpec,
+        running: &[ServiceSpec],
+        is_plan: bool,
+        invocation: &Invocation,
+    ) -> Result<(), Failure> {
+        // The holder of a deploy key, or a pusher, must not get at the images of the host.
+        if !invocation.is_local() {
+            return Ok(());
+        }
+        stack::own_images::send(self, stack, running, is_plan, invocation)
     }
 
     fn uploads(&self, stack: &str, invocation: &Invocation) -> Result<PathBuf, Failure> {

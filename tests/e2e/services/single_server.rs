@@ -14,6 +14,30 @@ fn write_shop(cluster: &Cluster, file: &str) {
         .write_file("shop/.env", format!("IMAGE={BUSYBOX}"));
 }
 
+#[test]
+fn up_deploys_an_image_that_only_this_host_has_and_each_new_version_of_it() {
+    let Some(cluster) = cluster(1, 0) else { return };
+    write_shop(
+        &cluster,
+        "services: {web: {image: web, init: true, command: sleep 9999}}",
+    );
+
+    let script = format!(
+        r#"build() {{ printf 'FROM {BUSYBOX}\nENV VERSION=%s\n' $1 | minictl build -q -t web -; }}
+        version() {{ minictl compose exec web sh -c 'echo $VERSION'; }}
+
+        build 1; minictl up -d --monitor 0s; [ $(version) = 1 ]
+        prints 'nothing to change' minictl up -d
+
+        build 2; minictl compose plan || true; [ $(version) = 1 ]
+        minictl up -d --monitor 0s; [ $(version) = 2 ]
+
+        minictl rmi -f web; prints 'nothing to change' minictl up -d
+        minictl compose rollback; [ $(version) = 1 ]"#
+    );
+    in_shop(&cluster, "node1", &script);
+}
+
 const JOBS: &str = "
 services:
   web:

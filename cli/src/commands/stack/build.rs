@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use compose::{Project, Service, built_image};
 use console::print_stderr;
-use engine::{Platform, Reference};
+use engine::{Image, Platform, Reference};
 use model::image::CLUSTER_PREFIX;
 use model::pinning::pin;
-use model::{BuildSpec, StackSpec};
+use model::{BuildSpec, ServiceSpec, StackSpec};
 
 use crate::commands::compose::build_images::{BuildOptions, Naming, build_all, request};
 use crate::commands::image::upload;
@@ -42,15 +42,7 @@ pub(crate) fn build(
             print_stderr(&upload::push_as(&engine, image, &reference, invocation)?);
         }
 
-        let Platform {
-            os, architecture, ..
-        } = Platform::of_config(&image.config);
-        pin(
-            spec,
-            &name,
-            &image.id,
-            &[model::Platform { os, architecture }],
-        );
+        pin_image(spec, &name, image);
         pinned.insert(name, spec.clone());
     }
 
@@ -65,6 +57,15 @@ pub(crate) fn build(
         }
     }
     Ok(())
+}
+
+/// Makes a service run an image of this host, which has that `name` in the cluster.
+pub(super) fn pin_image(spec: &mut ServiceSpec, name: &str, image: &Image) {
+    let Platform {
+        os, architecture, ..
+    } = Platform::of_config(&image.config);
+    let platforms = [model::Platform { os, architecture }];
+    pin(spec, name, &image.id, &platforms);
 }
 
 /// Describes what [`build`] would do for a followed stack, so that the managers can judge it first.

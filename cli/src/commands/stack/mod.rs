@@ -12,6 +12,8 @@ pub(crate) mod history;
 mod host_objects;
 mod logs;
 mod ls;
+#[cfg(target_os = "linux")]
+pub(crate) mod own_images;
 pub(crate) mod plan;
 mod ps;
 mod requests;

@@ -245,6 +245,9 @@ impl DeployOptions {
         selection.narrow(&mut spec, &mut sources)?;
         super::host_objects::attach(&mut spec, client, invocation)?;
         if self.resolve_image.is_none() {
+            if let Some(host) = invocation.this_host {
+                host.send_own_images(&mut spec, &running, is_plan, invocation)?;
+            }
             keep_versions(&mut spec, &sources, &running, invocation)?;
         }
         if selection.builds == Builds::Never {
