@@ -226,6 +226,8 @@ impl ProjectFiles {
             build_inputs::offer_project(&project, caller);
         }
         if self.purpose == ProjectUse::Start {
+            // A stack reads more files, such as the secrets of its backups.
+            let _ = compose::load(&as_stack(request.clone()));
             caller.commit(&project.directory);
             attach_files(&project, caller)?;
             // The server also looks for writable mounts in the other profiles.
@@ -236,10 +238,17 @@ impl ProjectFiles {
     }
 }
 
-fn offer_stack(mut request: Request, caller: &Caller) -> Result<(), Error> {
+/// Gives a request the name that a stack needs. The server reports an invalid one.
+fn as_stack(mut request: Request) -> Request {
     if let Ok(name) = compose::project_name(&request) {
         request.stack = name;
     }
+    request
+}
+
+fn offer_stack(request: Request, caller: &Caller) -> Result<(), Error> {
+    let request = as_stack(request);
+
     let Ok(loaded) = compose::load(&request) else {
         return Ok(());
     };

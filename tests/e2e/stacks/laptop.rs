@@ -42,6 +42,19 @@ fn the_files_of_certificates_are_those_of_the_laptop() {
 }
 
 #[test]
+fn a_secret_that_only_a_backup_needs_is_sent() {
+    on_laptop(
+        r#"
+        echo RESTIC_PASSWORD=word >keys; mkdir ../backups
+        echo "services: {db: {image: '$IMAGE', init: true, command: sleep 600, volumes: ['data:/data']}}
+volumes: {data: {x-backup: {repo: $(realpath ../backups), schedule: '@yearly', secret: keys}}}
+secrets: {keys: {file: keys}}" >compose.yaml
+        minictl compose --dry-run up -d; minictl up -d
+        eventually minictl volume backup shop_data"#,
+    );
+}
+
+#[test]
 fn a_rollback_asks_on_the_laptop_before_it_returns_data() {
     on_laptop(
         r#"
