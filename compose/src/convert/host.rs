@@ -4,7 +4,7 @@
 use model::{RestartCondition, ServiceMode, ServiceSpec};
 use spec::restart::RestartPolicy;
 
-use super::needs_server::{NEEDS_SERVER, warn_of_site};
+use super::needs_server::{self, NEEDS_SERVER, SCHEDULE, warn_of_keys, warn_of_site};
 use super::tables::Tables;
 use super::{build, develop, ports};
 use crate::error::Result;
@@ -51,34 +51,41 @@ pub(super) fn adapt(
         spec.mode = Some(ServiceMode::ReplicatedJob(Default::default()));
     }
     warn_of_cluster_keys(fields, deploy);
+    let is_rule = |name: &String| name.starts_with(model::http::PREFIX);
+    if let Some(labels) = deploy.get("labels")
+        && labels.pairs()?.keys().any(is_rule)
+    {
+        warn_of_site(&labels, &format!("{}*", model::http::PREFIX));
+    }
+
     if let Some(view) = fields.get("pull_policy")
         && let policy = view.text()?
         && (matches!(policy, "daily" | "weekly") || policy.starts_with("every_"))
     {
-        view.warn(format!("updating an image automatically {NEEDS_SERVER}"));
+        let why = format!("updating an image automatically {NEEDS_SERVER}");
+        needs_server::warn(&view, &why);
     }
     Ok(())
 }
 
 fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
-    const SCHEDULE: &str = "needs a server, because only a cluster runs jobs on a schedule; a project doesn't start this one, but `compose run` runs it once";
     let extensions = [
-        ("x-autoscale", NEEDS_SERVER),
-        ("x-canary", NEEDS_SERVER),
-        ("x-drain-timeout", NEEDS_SERVER),
-        ("x-gate", NEEDS_SERVER),
-        ("x-rebalance", NEEDS_SERVER),
-        ("x-schedule", SCHEDULE),
-        ("x-stateless", NEEDS_SERVER),
-        ("x-at-most-one", NEEDS_SERVER),
+        "x-at-most-one",
+        "x-autoscale",
+        "x-balance-evenly",
+        "x-canary",
+        "x-drain-timeout",
+        "x-gate",
+        "x-prefer-local",
+        "x-rebalance",
+        "x-stateless",
     ];
-    fields.unsupported(&extensions);
-    deploy.unsupported(&extensions);
-    deploy.unsupported(&[
-        ("placement", NEEDS_SERVER),
-        ("rollback_config", NEEDS_SERVER),
-        ("update_config", NEEDS_SERVER),
-    ]);
+    for level in [fields, deploy] {
+        warn_of_keys(level, &extensions, NEEDS_SERVER);
+        warn_of_keys(level, &["x-schedule"], SCHEDULE);
+    }
+    let of_deploy = ["placement", "rollback_config", "update_config"];
+    warn_of_keys(deploy, &of_deploy, NEEDS_SERVER);
 
     if let Some(site) = fields.get("x-https") {
         warn_of_site(&site, "x-https");

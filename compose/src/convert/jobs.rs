@@ -5,6 +5,7 @@
 use model::{JobSchedule, ReplicatedJob, ServiceMode, Triggers};
 use spec::schedule::Schedule;
 
+use super::needs_server;
 use super::service::{self, Service};
 use super::tables::Tables;
 use crate::error::{Fault, Result};
@@ -75,9 +76,7 @@ fn triggers(view: &View<'_>) -> Result<Triggers> {
     }
 
     match schedule.filter(|_| !triggers.schedules.is_empty()) {
-        Some(list) if view.on_host() => {
-            list.warn("needs a server, because only a cluster runs jobs on a schedule; `compose run` runs it once");
-        }
+        Some(list) if view.on_host() => needs_server::warn(&list, needs_server::SCHEDULE),
         None if !triggers.manual => view.warn("nothing starts this job: it has no `schedule`"),
         _ => {}
     }

@@ -10,6 +10,7 @@ use spec::volume::{VolumeOptions, VolumeSpec};
 
 use super::files::Files;
 use super::names::full;
+use super::needs_server::{self, NEEDS_SERVER};
 use super::protection;
 use crate::error::{Fault, Result};
 use crate::host;
@@ -173,7 +174,7 @@ impl Volumes {
         }
         if view.on_host() {
             for view in back_up.iter().chain(&replicate) {
-                view.warn(super::needs_server::NEEDS_SERVER);
+                needs_server::warn(view, NEEDS_SERVER);
             }
             return Ok(());
         }

@@ -11,7 +11,7 @@ use spec::volume::{
 };
 
 use super::files::Files;
-use super::needs_server::NEEDS_SERVER;
+use super::needs_server::{self, NEEDS_SERVER};
 use crate::error::Result;
 use crate::view::{Fields, View};
 
@@ -32,7 +32,7 @@ pub(super) fn policy(volume: &Fields<'_>, secrets: &mut Files<'_>) -> Result<Opt
     }
     if volume.view.on_host() {
         for view in replicate.iter().chain(&back_up) {
-            view.warn(NEEDS_SERVER);
+            needs_server::warn(view, NEEDS_SERVER);
         }
         return Ok(None);
     }

@@ -104,7 +104,7 @@ fn find_here(
 pub(super) fn needs_stack(command: &str, source: &ProjectSource) -> Failure {
     match source.name() {
         Ok(name) => Failure::new(format!(
-            "{command} works only for a stack, and {name} is not one; as root on a host where minid runs, `minictl up` makes a stack, and `minictl compose adopt` converts a project"
+            "{command} works only for a stack, and {name} is not one; as root on a host where minid runs, `minictl up` makes a stack of a new application, and `minictl compose adopt` of a project"
         )),
         Err(failure) => failure,
     }

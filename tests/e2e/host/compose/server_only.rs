@@ -18,12 +18,14 @@ fn keys_that_need_a_server_are_named_and_nothing_is_served_for_them() {
     ports: [{published: 8081, target: 80, mode: http}, '8080:80']
     x-drain-timeout: 1h
     pull_policy: daily
-    deploy: {update_config: {order: start-first}}
+    x-prefer-local: true
+    deploy: {update_config: {order: start-first}, labels: {mini.http.sticky: 'true'}}
     volumes: [*probe, 'data:/data']
 volumes: {data: {x-backup: {repo: /backups, schedule: '@daily', secret: keys}}}
 secrets: {keys: {content: RESTIC_PASSWORD=word}}",
     );
 
+    assert_eq!(shop.run("compose config -q").ok().stderr, "");
     let up = shop.run("up -d").ok();
     for key in [
         "x-https",
@@ -31,6 +33,8 @@ secrets: {keys: {content: RESTIC_PASSWORD=word}}",
         "x-drain-timeout",
         "pull_policy",
         "update_config",
+        "x-prefer-local",
+        "mini.http.",
         "x-backup",
     ] {
         let is_warning = |line: &str| line.contains(key) && line.contains("needs a server");
