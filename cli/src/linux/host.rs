@@ -60,7 +60,9 @@ impl Invocation {
     /// Whether `minid` runs on this host, or is meant to. It needn't answer now. The applications
     /// of an ordinary user are not its business.
     pub(crate) fn is_server(&self) -> bool {
-        let starts_at_boot = self.global.run_root.is_none() && Path::new(ENABLED_UNIT).is_symlink();
+        let run_root = self.global.run_root.as_deref();
+        let is_default_root = run_root.is_none_or(|root| root == Path::new(spec::RUN_ROOT));
+        let starts_at_boot = is_default_root && Path::new(ENABLED_UNIT).is_symlink();
         !engine::rootless::is_rootless()
             && (self.is_member() || self.own_socket().exists() || starts_at_boot)
     }
