@@ -101,10 +101,12 @@ pub(crate) trait ThisHost: std::fmt::Debug + Sync {
     ) -> Result<(), Failure>;
 
     /// Gives a stack the images of this host that no registry has. For a plan, nothing is pushed.
+    /// `pulls_all` stands for `--pull always`.
     fn send_own_images(
         &self,
         stack: &mut StackSpec,
         running: &[ServiceSpec],
+        pulls_all: bool,
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<(), Failure>;

@@ -108,14 +108,16 @@ impl ThisHost for Linux {
         &self,
         stack: &mut StackSpec,
         running: &[ServiceSpec],
+        pulls_all: bool,
         is_plan: bool,
         invocation: &Invocation,
     ) -> Result<(), Failure> {
-        // The holder of a deploy key, or a pusher, must not get at the images of the host.
-        if !invocation.is_local() {
+        // The holder of a deploy key, or a pusher, must not get at the images of the host. An
+        // ordinary user's own store may not even be set up.
+        if !invocation.is_local() || engine::rootless::is_rootless() {
             return Ok(());
         }
-        stack::own_images::send(self, stack, running, is_plan, invocation)
+        stack::own_images::send(self, stack, running, pulls_all, is_plan, invocation)
     }
 
     fn uploads(&self, stack: &str, invocation: &Invocation) -> Result<PathBuf, Failure> {

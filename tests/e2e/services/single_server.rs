@@ -30,10 +30,17 @@ fn up_deploys_an_image_that_only_this_host_has_and_each_new_version_of_it() {
         prints 'nothing to change' minictl up -d
 
         build 2; minictl compose plan || true; [ $(version) = 1 ]
-        minictl up -d --monitor 0s; [ $(version) = 2 ]
+        minictl up -d --monitor 0s --pull always; [ $(version) = 2 ]
 
-        minictl rmi -f web; prints 'nothing to change' minictl up -d
-        minictl compose rollback; [ $(version) = 1 ]"#
+                        minictl compose rollback; [ $(version) = 1 ]
+        build 2b; minictl up -d --monitor 0s; [ $(version) = 2b ]
+
+
+        # Another machine pushes a later version, which the older one of this host must not undo.
+        sleep 1; printf 'FROM {BUSYBOX}\nENV VERSION=3\n' | minictl build -q -t cluster.local/web -
+        minictl push --cluster cluster.local/web; minictl up -d --monitor 0s; [ $(version) = 3 ]
+        prints 'nothing to change' minictl up -d
+        minictl rmi -f web; prints 'nothing to change' minictl up -d"#
     );
     in_shop(&cluster, "node1", &script);
 }

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest, PrepareReleaseRequest};
 use client::Client;
 use compose::Request;
-use console::warn;
+use console::{print_stderr, warn};
+use model::image::CLUSTER_PREFIX;
 use model::{ServiceSpec, StackSpec};
 use remote::{Caller, FileArgument, ProjectFiles, ProjectUse, StackFiles, compose_files};
 use tonic::Code;
@@ -244,10 +245,13 @@ impl DeployOptions {
         )?;
         selection.narrow(&mut spec, &mut sources)?;
         super::host_objects::attach(&mut spec, client, invocation)?;
+        if let Some(host) = invocation.this_host
+            && self.resolve_image != Some(Resolve::Never)
+        {
+            let pulls_all = self.resolve_image == Some(Resolve::Always);
+            host.send_own_images(&mut spec, &running, pulls_all, is_plan, invocation)?;
+        }
         if self.resolve_image.is_none() {
-            if let Some(host) = invocation.this_host {
-                host.send_own_images(&mut spec, &running, is_plan, invocation)?;
-            }
             keep_versions(&mut spec, &sources, &running, invocation)?;
         }
         if selection.builds == Builds::Never {
@@ -397,13 +401,28 @@ fn keep_versions(
             .iter()
             .any(|mount| mount.image().is_some_and(is_own));
         if !is_own(&container.image) {
+            let written = container.image.clone();
             keep_version(service, running)?;
+            if !invocation.is_local() {
+                note_copy_in_cluster(&written, service);
+            }
         }
         if !mounts_own {
             keep_mounted_versions(service, running)?;
         }
     }
     Ok(())
+}
+
+/// Says so if a name in the files stands for an image of the cluster. Somebody on another machine
+/// may have built a new one, and expect that to be deployed.
+fn note_copy_in_cluster(written: &str, service: &ServiceSpec) {
+    let used = &service.task.container.image;
+    if used.starts_with(CLUSTER_PREFIX) && !written.starts_with(CLUSTER_PREFIX) {
+        print_stderr(&format!(
+            "Using the cluster's image {used}; to deploy a new one, first run `minictl push --cluster {written}`\n"
+        ));
+    }
 }
 
 /// Gives the services that would be built the images that they run, and takes their `build` out.
