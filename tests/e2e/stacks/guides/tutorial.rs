@@ -67,10 +67,12 @@ fn the_tutorial_works_as_it_is_written() {
         } else {
             host.spawn_script(&script)
         };
-        let done = running.wait_for(wait::timeout() * 3);
+        let mut done = running.wait_for(wait::timeout() * 3);
         println!("$ {}\n{}{}", step.command, done.stderr, done.stdout);
 
-        let mut done = done.code(i32::from(step.command.contains("# this fails")));
+        let is_to_fail = step.command.contains("# this fails");
+        assert_eq!(done.code != 0, is_to_fail, "{done}");
+
         for line in step.output {
             done = done.has(line);
         }
