@@ -88,6 +88,9 @@ into_message!(
 /// The default directory for the state of running containers, and for the socket of `minid`.
 pub const RUN_ROOT: &str = "/run/mini";
 
+/// The directory in the run root of a manager that has an empty file for each stack.
+pub const STACK_NAMES: &str = "stacks";
+
 /// The source of a bind mount that means the socket of Docker's API, wherever the host serves it.
 pub const API_SOCKET: &str = "/run/mini/docker.sock";
 

@@ -361,7 +361,8 @@ fn a_name_is_a_project_or_a_stack_and_stays_that() {
     // Without the daemon, a project goes on, and nothing is guessed about other names.
     cluster.lab("kill", ["node1"]).ok();
     compose("node1", "one ps").ok().has("one-tool-1");
-    compose("node1", "three up -d").refused(1, &["whether three is a stack", "--local"]);
+    compose("node1", "three up -d").refused(1, &["minid isn't running"]);
+    compose("node1", "five up -d").refused(1, &["whether five is a stack", "--local"]);
     cluster.lab("start", ["node1"]).ok();
 
     compose("node1", "one down").ok();

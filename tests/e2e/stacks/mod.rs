@@ -11,6 +11,7 @@ mod gates;
 mod guides;
 mod hints;
 mod image_mounts;
+mod kinds;
 mod laptop;
 mod life;
 mod names;

@@ -176,6 +176,7 @@ impl Daemon {
         }
         self.set_phase(Phase::Inactive);
         self.machine().open_ports(false);
+        crate::stack_names::forget(&self.options().run_root);
         self.files().forget()
     }
 

@@ -43,6 +43,7 @@ mod shutdown;
 #[cfg(feature = "simulation")]
 mod simulated;
 mod socket;
+mod stack_names;
 mod storage;
 mod ui;
 mod work;

@@ -1,7 +1,7 @@
 //! Starting and stopping the manager of a node, and forcing a new cluster.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use identity::UnlockKey;
@@ -14,7 +14,7 @@ use crate::description::hostname;
 use crate::error::{Error, Result};
 use crate::files::NodeState;
 use crate::member::Member;
-use crate::{addresses, images, renewal, work};
+use crate::{addresses, images, renewal, stack_names, work};
 
 impl Daemon {
     /// Starts the manager of a node that is in the Raft group.
@@ -54,8 +54,10 @@ impl Daemon {
             .await
             .map_err(|error| Error::StartManager(error).with_way_back(&state))?;
         member.set_manager_error("");
-        let settings_task = tokio::spawn(keep_settings(member.clone(), manager.clone()));
-        member.set_manager(manager.clone(), state.listen, settings_task);
+
+        let run_root = self.options().run_root.clone();
+        let files_task = tokio::spawn(keep_files(member.clone(), manager.clone(), run_root));
+        member.set_manager(manager.clone(), state.listen, files_task);
         Ok(manager)
     }
 
@@ -69,6 +71,7 @@ impl Daemon {
         self.stop_manager(member).await;
         member.change_state(|state| state.raft_id = None)?;
         self.files().forget_raft()?;
+        stack_names::forget(&self.options().run_root);
         // Autolock only applies to managers.
         member.set_unlock_key(None)
     }
@@ -141,9 +144,17 @@ pub(crate) fn new_raft_id() -> u64 {
     rand::rng().random_range(1..=u64::MAX >> 1)
 }
 
+/// Keeps the files of this host up to date that follow from the state of the cluster.
+async fn keep_files(member: Member, manager: Manager, run_root: PathBuf) {
+    tokio::join!(
+        keep_settings(&member, &manager),
+        stack_names::keep_listed(&manager, &run_root)
+    );
+}
+
 /// Saves the cluster settings that the node needs at its next start: the unlock key, the Raft
 /// timing, and whether there are other nodes.
-async fn keep_settings(member: Member, manager: Manager) {
+async fn keep_settings(member: &Member, manager: &Manager) {
     let mut version = manager.replica().version();
     loop {
         version.borrow_and_update();

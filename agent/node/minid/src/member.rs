@@ -29,8 +29,8 @@ struct Inner {
     manager: watch::Sender<Option<Manager>>,
     /// The listen address with which the manager was started.
     manager_listen: Mutex<String>,
-    /// Saves cluster settings while there is a manager.
-    settings_task: Mutex<Option<JoinHandle<()>>>,
+    /// Keeps files of this host up to date while there is a manager.
+    files_task: Mutex<Option<JoinHandle<()>>>,
     /// Why it has no manager though it should have one; empty otherwise.
     manager_error: Mutex<String>,
     /// Why it has no session with the managers; empty while it has one.
@@ -78,7 +78,7 @@ impl Member {
             unlock_key: Mutex::new(unlock_key),
             manager: watch::Sender::new(None),
             manager_listen: Mutex::default(),
-            settings_task: Mutex::default(),
+            files_task: Mutex::default(),
             manager_error: Mutex::default(),
             session_error: watch::Sender::new("it has not reached a manager yet".to_owned()),
             admission: Mutex::new(Admission::Accepted),
@@ -169,21 +169,16 @@ impl Member {
         self.manager().is_some() && *lock(&self.0.manager_listen) != listen
     }
 
-    /// Sets the running manager, which listens at `listen`. `settings_task` ends with it.
-    pub(crate) fn set_manager(
-        &self,
-        manager: Manager,
-        listen: String,
-        settings_task: JoinHandle<()>,
-    ) {
+    /// Sets the running manager, which listens at `listen`. `files_task` ends with it.
+    pub(crate) fn set_manager(&self, manager: Manager, listen: String, files_task: JoinHandle<()>) {
         *lock(&self.0.manager_listen) = listen;
         self.0.manager.send_replace(Some(manager));
-        *lock(&self.0.settings_task) = Some(settings_task);
+        *lock(&self.0.files_task) = Some(files_task);
     }
 
     /// Takes the manager, in order to stop it.
     pub(crate) fn take_manager(&self) -> Option<Manager> {
-        if let Some(task) = lock(&self.0.settings_task).take() {
+        if let Some(task) = lock(&self.0.files_task).take() {
             task.abort();
         }
         self.0.manager.send_replace(None)

@@ -14,6 +14,7 @@ use model::{MountSpec, NodeRole, ProjectFiles, STACK_LABEL};
 use project::labels;
 use remote::binds::{binds, is_relative};
 
+use super::adopt::refuse_unfinished;
 use super::source::ProjectSource;
 use super::stack::Stack;
 use crate::cluster_volumes;
@@ -69,6 +70,9 @@ fn find_here(
         invocation.require_local()?;
     }
     if invocation.is_local() && !invocation.is_server() {
+        if !wants_project {
+            refuse_stack_of_root(source, invocation)?;
+        }
         return Ok(Application::Project);
     }
     let name = source.name()?;
@@ -80,12 +84,19 @@ fn find_here(
     }
 
     let mut view = None;
+    let is_listed = invocation.lists_stack(&name);
     let known = match on_this_host(&name, invocation)? {
+        // An unfinished adoption is both for a while, and has its own advice.
+        Traces::Containers if is_listed && refuse_unfinished(source, invocation).is_ok() => {
+            Known::Both
+        }
         Traces::Containers => Known::Project,
         traces => match (ask(&client, &name, &mut view), traces) {
             (Ok(Known::NothingOnWorker), Traces::Tasks) => Known::StackOnWorker,
             (Ok(known), _) => known,
+            (Err(_), _) if is_listed && wants_project => Known::Stack,
             (Err(failure), Traces::Tasks) => return Err(failure),
+            (Err(failure), _) if is_listed => return Err(failure),
             (Err(failure), _) => Known::Unanswered(failure.into_message()),
         },
     };
@@ -98,6 +109,24 @@ fn find_here(
         Kind::Stack if has_cluster => Application::Stack(Stack::new(client, name, view).into()),
         Kind::Stack => Application::Stack(Stack::before_cluster(client, name).into()),
     })
+}
+
+/// Stops an ordinary user who has forgotten `sudo`: the command would act on a project of that user,
+/// and leave the stack as it is.
+fn refuse_stack_of_root(source: &ProjectSource, invocation: &Invocation) -> Result<(), Failure> {
+    // Without a name, the command fails with a better message.
+    let Ok(name) = source.name() else {
+        return Ok(());
+    };
+    if !invocation.lists_stack(&name)
+        || matches!(on_this_host(&name, invocation)?, Traces::Containers)
+    {
+        return Ok(());
+    }
+
+    Err(Failure::new(format!(
+        "{name} is a stack of this server; run this command as root, or add --local for a project of your own"
+    )))
 }
 
 /// Returns the error for a command that a project doesn't have.
@@ -206,6 +235,9 @@ enum Kind {
 enum Known {
     Project,
     Stack,
+    /// Both were created at the same time, or the project while the daemon had not run since a
+    /// reboot.
+    Both,
     /// It is a stack, and this node is a worker.
     StackOnWorker,
     NothingOnManager,
@@ -225,6 +257,10 @@ fn decide(
     let creates_stack = if_missing == IfMissing::Creates && !wants_project;
     match known {
         Known::Project => Ok(Kind::Project),
+        Known::Both if wants_project => Ok(Kind::Project),
+        Known::Both => Err(Failure::new(format!(
+            "{name} is both a project of this host and a stack; remove the project with `minictl down --local -p {name}`, or the stack with `minictl stack rm {name}`"
+        ))),
         Known::Stack if wants_project => Err(Failure::new(format!(
             "{name} is a stack, and can't be a project too; leave out --local, or choose another name with -p"
         ))),
@@ -303,6 +339,8 @@ mod tests {
             (Known::Stack, Creates, false, Some(Kind::Stack)),
             (Known::Stack, FindsNothing, false, Some(Kind::Stack)),
             (Known::Stack, Creates, true, None),
+            (Known::Both, FindsNothing, false, None),
+            (Known::Both, FindsNothing, true, Some(Kind::Project)),
             (Known::StackOnWorker, Creates, false, None),
             (Known::StackOnWorker, Creates, true, None),
             (Known::NothingOnManager, Creates, false, Some(Kind::Stack)),
