@@ -88,13 +88,14 @@ impl<'a> Runner<'a> {
     /// The containers of the project, also stopped ones and those of `compose run`; sorted by
     /// service, number and age.
     pub fn containers(&self) -> Result<Vec<Container>> {
-        let mut all = self.engine.containers().list(true)?;
-        all.retain(|one| {
+        let mut all = self.engine.containers().list_where(|record| {
             // The label of the project alone is also set by hand, to group containers in other
             // tools.
-            labels::get(one, labels::PROJECT) == self.name
-                && !labels::get(one, labels::HASH).is_empty()
-        });
+            record.own_label(labels::PROJECT) == Some(self.name)
+                && record
+                    .own_label(labels::HASH)
+                    .is_some_and(|hash| !hash.is_empty())
+        })?;
         all.sort_by_cached_key(|one| {
             let service = labels::service(one).to_owned();
             (service, labels::number(one), one.record.created)

@@ -28,11 +28,9 @@ pub use system::of_system;
 /// It is [`of_system`], [`of_containers`] and [`Daemon::problem`]. A caller that follows a host may
 /// refresh these at different rates.
 pub fn of_host(engine: &Engine, daemon: &Daemon) -> Vec<Problem> {
-    let mut problems = of_system(engine);
-    match engine.containers().list(true) {
-        Ok(containers) => problems.extend(of_containers(engine, &containers)),
-        Err(error) => problems.push(unchecked(&error)),
-    }
+    let (mut problems, containers) = system::check(engine);
+    problems.extend(of_containers(engine, &containers));
+
     problems.extend(daemon.problem(is_node(engine.config())));
     diagnosis::demote_consequences(&mut problems);
     problems

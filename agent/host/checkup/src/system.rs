@@ -8,6 +8,11 @@ use crate::{findings, setup, unchecked};
 
 /// Checks the host's disk, memory, networks, snapshots, logs, records, history and setup.
 pub fn of_system(engine: &Engine) -> Vec<Problem> {
+    check(engine).0
+}
+
+/// Does what [`of_system`] does, and also returns the containers that it has listed for that.
+pub(crate) fn check(engine: &Engine) -> (Vec<Problem>, Vec<Container>) {
     let mut problems = Vec::new();
     let mut add = |found: engine::Result<Vec<Problem>>| match found {
         Ok(found) => problems.extend(found),
@@ -15,19 +20,21 @@ pub fn of_system(engine: &Engine) -> Vec<Problem> {
     };
     // This comes first, so that nothing is reported that it repairs.
     add(leftovers(engine));
-    let containers = engine.containers().list(true).unwrap_or_else(|error| {
+    let listed = engine.containers().list_with_damaged(true);
+    let (containers, damaged) = listed.unwrap_or_else(|error| {
         add(Err(error));
-        Vec::new()
+        Default::default()
     });
+
     add(memory(engine, &containers));
     add(Ok(disk(engine, &containers).into_iter().collect()));
     add(Ok(networks(engine, &containers)));
     add(engine.copies().problems());
     add(engine.logs().problems());
-    add(records(engine));
+    add(records(engine, damaged));
     problems.extend(findings::check(engine, &containers));
     problems.extend(setup::check(engine.config(), &containers));
-    problems
+    (problems, containers)
 }
 
 /// Returns what killed commands have left and can't be cleaned up.
@@ -67,9 +74,9 @@ fn networks(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
     problems.chain(notices).collect()
 }
 
-fn records(engine: &Engine) -> engine::Result<Vec<Problem>> {
+fn records(engine: &Engine, damaged_containers: Vec<Error>) -> engine::Result<Vec<Problem>> {
     let damaged = [
-        engine.containers().damaged()?,
+        damaged_containers,
         engine.volumes().damaged()?,
         engine.networks().damaged()?,
     ];

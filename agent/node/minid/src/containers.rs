@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::v1::Problem;
 use diagnosis::Subject;
-use engine::{Config, Engine};
+use engine::{Config, Engine, Record};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -35,7 +35,8 @@ pub(crate) async fn report_problems(daemon: Daemon) {
 
 fn check(config: Config) -> engine::Result<Vec<Problem>> {
     let engine = Engine::open(config)?;
-    let containers = engine.containers().list(true)?;
+    let is_plain = |record: &Record| record.own_label(engine::TASK_LABEL).is_none();
+    let containers = engine.containers().list_where(is_plain)?;
 
     let mut reports = Vec::new();
     for problem in checkup::of_containers(&engine, &containers) {

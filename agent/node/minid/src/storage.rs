@@ -8,7 +8,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use api::v1::{StorageQuery, StorageReport};
-use engine::{Config, Engine};
+use engine::{Config, Engine, Record};
 use model::NodeStorage;
 use model::volume::VolumeWriter;
 use safeguards::writer::Owner;
@@ -157,7 +157,9 @@ fn find_projects(config: &Config) -> Projects {
     let find = || -> engine::Result<Projects> {
         let engine = Engine::open(config.clone())?;
         let mut names = BTreeSet::new();
-        for container in engine.containers().list(true)? {
+        let has_project =
+            |record: &Record| record.own_label(engine::COMPOSE_PROJECT_LABEL).is_some();
+        for container in engine.containers().list_where(has_project)? {
             names.extend(
                 container
                     .own_label(engine::COMPOSE_PROJECT_LABEL)

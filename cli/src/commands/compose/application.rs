@@ -10,6 +10,7 @@ use api::v1::{HasStackRequest, StackView, VolumeSummary};
 use client::Client;
 use compose::Project;
 use console::warn;
+use engine::Record;
 use model::{MountSpec, NodeRole, ProjectFiles, STACK_LABEL};
 use project::labels;
 use remote::binds::{binds, is_relative};
@@ -290,19 +291,22 @@ enum Traces {
 }
 
 fn on_this_host(name: &str, invocation: &Invocation) -> Result<Traces, Failure> {
-    let containers = invocation.engine_without_heal()?.containers().list(true)?;
-    let has_label = |label| {
-        containers
-            .iter()
-            .any(|container| labels::get(container, label) == name)
-    };
-    Ok(if has_label(labels::PROJECT) {
-        Traces::Containers
-    } else if has_label(STACK_LABEL) {
-        Traces::Tasks
-    } else {
-        Traces::Nothing
-    })
+    let is_of_project = |record: &Record| record.own_label(labels::PROJECT) == Some(name);
+    let is_of_stack = |record: &Record| record.own_label(STACK_LABEL) == Some(name);
+    let engine = invocation.engine_without_heal()?;
+    let own = engine
+        .containers()
+        .list_where(|record| is_of_project(record) || is_of_stack(record))?;
+
+    Ok(
+        if own.iter().any(|container| is_of_project(&container.record)) {
+            Traces::Containers
+        } else if own.is_empty() {
+            Traces::Nothing
+        } else {
+            Traces::Tasks
+        },
+    )
 }
 
 /// Asks this host's daemon, and stores the stack in `view` if there is one.

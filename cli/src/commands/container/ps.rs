@@ -21,8 +21,8 @@ pub(crate) fn list(args: PsArgs, invocation: &Invocation) -> Outcome {
         |name| engine.images().id_of(name),
     )?;
     let all = args.all || newest.is_some() || filter.asks_for_state();
-    let mut containers = engine.containers().list(all)?;
-    for error in engine.containers().damaged()? {
+    let (mut containers, damaged) = engine.containers().list_with_damaged(all)?;
+    for error in damaged {
         Failure::from(error).report();
     }
     containers.retain(|container| filter.matches(container));

@@ -30,6 +30,21 @@ impl Containers<'_> {
         records::list(self.base, all)
     }
 
+    /// Lists containers as [`list`](Self::list) does, and also returns an error for each one whose
+    /// record is damaged.
+    pub fn list_with_damaged(&self, all: bool) -> Result<(Vec<Container>, Vec<Error>)> {
+        let (records, damaged) = records::readable(&self.base.layout)?;
+        Ok((records::with_states(self.base, records, all)?, damaged))
+    }
+
+    /// Lists the containers whose record is wanted, also stopped ones, newest first. The states of
+    /// the others are not read, which is most of the work.
+    pub fn list_where(&self, is_wanted: impl Fn(&Record) -> bool) -> Result<Vec<Container>> {
+        let (mut records, _damaged) = records::readable(&self.base.layout)?;
+        records.retain(is_wanted);
+        records::with_states(self.base, records, true)
+    }
+
     /// The IDs of all containers, each with a time that changes when it is started, exits or is
     /// reconfigured. Much cheaper than [`list`](Self::list); it also has containers
     /// that are incomplete or damaged, and those of builds.

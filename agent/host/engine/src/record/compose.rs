@@ -6,12 +6,19 @@ use crate::{COMPOSE_DEPENDS_ON_LABEL, COMPOSE_PROJECT_LABEL, COMPOSE_SERVICE_LAB
 /// The label with which Compose names the container that a new one replaces.
 pub const REPLACES_LABEL: &str = "com.docker.compose.replace";
 
-impl Container {
+impl Record {
     /// Returns a label that the container was given. Labels of its image don't count: an image
     /// that was committed from a container of a project has all of that project's.
     pub fn own_label(&self, label: &str) -> Option<&str> {
-        let labels = &self.record.spec.container.labels;
-        labels.get(label).map(String::as_str)
+        self.spec.container.labels.get(label).map(String::as_str)
+    }
+}
+
+impl Container {
+    /// See [`Record::own_label`].
+
+    pub fn own_label(&self, label: &str) -> Option<&str> {
+        self.record.own_label(label)
     }
 
     /// Returns the condition of its `depends_on` for the service of another container.

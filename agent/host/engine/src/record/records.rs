@@ -54,14 +54,25 @@ pub(crate) fn readable(layout: &Layout) -> Result<(Vec<Record>, Vec<Error>)> {
 /// Lists the containers with a readable record, newest first. Without `all`, it lists only those
 /// that run, are paused or restart. The containers of builds are left out.
 pub(crate) fn list(base: &Base, all: bool) -> Result<Vec<Container>> {
+    let (records, _damaged) = readable(&base.layout)?;
+    with_states(base, records, all)
+}
+
+/// Reads the states of these containers, and orders and filters them as [`list`] does.
+pub(crate) fn with_states(base: &Base, records: Vec<Record>, all: bool) -> Result<Vec<Container>> {
+    if records.is_empty() {
+        return Ok(Vec::new());
+    }
+
     let endpoints = base.networks.endpoints()?;
     let mut result = Vec::new();
-    for record in readable(&base.layout)?.0 {
+    for record in records {
         let container = self::container(&base.layout, &base.runtime, record, &endpoints)?;
         if (all || container.is_active()) && !container.record.spec.build_step {
             result.push(container);
         }
     }
+
     result.sort_by(|a, b| {
         b.record
             .created
