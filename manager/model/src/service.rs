@@ -95,6 +95,7 @@ pub struct Service {
 
 /// The spec of a service.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct ServiceSpec {
     /// Unique; within a stack `<stack>_<name>`.
     #[prost(string, tag = "1")]
@@ -200,6 +201,7 @@ pub struct GlobalJob {}
 
 /// What the tasks of a service run, and where.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct TaskSpec {
     /// The container.
     #[prost(message, required, tag = "1")]

@@ -164,6 +164,7 @@ impl Deployment {
 
 /// The specification of a stack. Names are full ones: `<stack>_<name>`.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct StackSpec {
     /// Name of the stack.
     #[prost(string, tag = "1")]

@@ -20,6 +20,7 @@ pub use project_files::{FilesContent, Folder, ProjectFiles};
 
 /// A container. Fields that are empty or 0 use the default of the image or the engine.
 #[derive(Clone, PartialEq, prost::Message)]
+#[prost(prost_path = "crate::wire")]
 pub struct ContainerSpec {
     /// Image reference; with a digest once it was resolved.
     #[prost(string, tag = "1")]

@@ -34,6 +34,9 @@ pub trait Field<Kind>: Sized {
     ) -> Result<(), DecodeError>;
 }
 
+/// Lists up to this length are decoded without spare capacity.
+const SHORT_LIST: usize = 8;
+
 /// The kind of a [`Field`] that really is a message.
 pub enum Nested {}
 
@@ -61,6 +64,11 @@ impl<M: prost::Message + Default> Field<Nested> for M {
         buffer: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
+        // Most lists are short, and a manager keeps thousands of them. `Vec` would make room for
+        // four values at once, and a service has kilobytes.
+        if values.len() < SHORT_LIST {
+            values.reserve_exact(1);
+        }
         message::merge_repeated(wire_type, values, buffer, context)
     }
 }

@@ -5,6 +5,8 @@
 //! names this module as its `prost_path`, and declares the field as a `message`. The derived code
 //! then calls this module instead of `prost`; the two differ only in [`message`].
 //!
+//! The large specs name it too, because it decodes their lists without spare capacity.
+//!
 //! The epoch is 0, which proto3 doesn't write. In an `Option`, it is therefore read back as `None`,
 //! and a list leaves it out. Lists are written unpacked, which every parser has to accept.
 
