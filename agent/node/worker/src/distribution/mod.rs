@@ -10,11 +10,13 @@
 //! is checked against its digest.
 //!
 //! ```text
-//! node4 ── Download ──────▶ leader     may node4 have this image? It waits until a source is free:
-//! "node2" node4 ── GetBlob ───────▶ node2      port 7949, TLS; from the first byte that node4
-//! lacks node2 ── CheckDownload ─▶ leader     did you send node4 to me? node2 itself checks that
-//! the blob is a part of the image node4 ── Download ──────▶ leader     the digest is right: node4
-//! is a source now. Otherwise it gets another source ```
+//! node4 ── Download ──────▶ leader   May node4 have this image? Waits for a free source: node2.
+//! node4 ── GetBlob ───────▶ node2    Port 7949, TLS; from the first byte that node4 lacks.
+//! node2 ── CheckDownload ─▶ leader   Has it sent node4 here? node2 itself checks that the blob is
+//!                                    a part of the image.
+//! node4 ── Download ──────▶ leader   If the digest is right, node4 is a source now. Otherwise it
+//!                                    gets another source.
+//! ```
 //!
 //! - **The origin sends a layer once.** It is the registry, or the manager that the image was
 //!   pushed to. Only the leader knows who is downloading; if it is lost, pulls go to the registry,
