@@ -102,18 +102,26 @@ const CT_GET: u16 = 1 << 8 | 1;
 /// `NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_DELETE`.
 const CT_DELETE: u16 = 1 << 8 | 2;
 // linux/netfilter/nfnetlink_conntrack.h
-const TUPLE_ORIGINAL: u16 = 1;
-const TUPLE_REPLY: u16 = 2;
-const STATUS: u16 = 3;
-const PROTOCOL_INFO: u16 = 4;
-const TIMEOUT: u16 = 7;
-const ID: u16 = 12;
-const FILTER: u16 = 25;
-const FILTER_REPLY: u16 = 2;
-const STATUS_MASK: u16 = 26;
-/// The attribute of a tuple that holds its addresses.
-const IP: u16 = 1;
-const PROTOCOL: u16 = 2;
+const CTA_TUPLE_ORIG: u16 = 1;
+const CTA_TUPLE_REPLY: u16 = 2;
+const CTA_STATUS: u16 = 3;
+const CTA_PROTOINFO: u16 = 4;
+const CTA_TIMEOUT: u16 = 7;
+const CTA_ID: u16 = 12;
+const CTA_FILTER: u16 = 25;
+const CTA_STATUS_MASK: u16 = 26;
+const CTA_TUPLE_IP: u16 = 1;
+const CTA_TUPLE_PROTO: u16 = 2;
+const CTA_IP_V4_SRC: u16 = 1;
+const CTA_IP_V4_DST: u16 = 2;
+const CTA_IP_V6_SRC: u16 = 3;
+const CTA_IP_V6_DST: u16 = 4;
+const CTA_PROTO_NUM: u16 = 1;
+const CTA_PROTO_SRC_PORT: u16 = 2;
+const CTA_PROTO_DST_PORT: u16 = 3;
+const CTA_PROTOINFO_TCP: u16 = 1;
+const CTA_PROTOINFO_TCP_STATE: u16 = 1;
+const CTA_FILTER_REPLY_FLAGS: u16 = 2;
 // Fields of a tuple that a filter goes by (net/netfilter/nf_internals.h).
 const FILTER_SOURCE: u32 = 1;
 const FILTER_PROTOCOL: u32 = 1 << 3;
@@ -160,7 +168,9 @@ fn questions(filter: FlowFilter) -> Vec<(u8, Vec<u8>)> {
         FlowFilter::AnsweredBy(addresses) => {
             let ipv4 = addresses.iter().filter_map(|address| match address {
                 IpAddr::V4(address) => {
-                    Some((AF_INET, answers(IP, &address.octets(), FILTER_SOURCE)))
+                    let source = address.octets();
+                    let filter = answers(CTA_TUPLE_IP, CTA_IP_V4_SRC, &source, FILTER_SOURCE);
+                    Some((AF_INET, filter))
                 }
                 IpAddr::V6(_) => None,
             });
@@ -176,28 +186,29 @@ fn questions(filter: FlowFilter) -> Vec<(u8, Vec<u8>)> {
         }
         FlowFilter::All => vec![(AF_UNSPEC, Vec::new())],
         // A tuple filter needs an address family.
-        FlowFilter::Udp => [AF_INET, AF_INET6]
-            .map(|family| (family, answers(PROTOCOL, &[UDP], FILTER_PROTOCOL)))
-            .into(),
+        FlowFilter::Udp => {
+            let filter = answers(CTA_TUPLE_PROTO, CTA_PROTO_NUM, &[UDP], FILTER_PROTOCOL);
+            vec![(AF_INET, filter.clone()), (AF_INET6, filter)]
+        }
         FlowFilter::Unanswered => {
             let mut filter = Attributes::default();
-            filter.put(STATUS, &0u32.to_be_bytes());
-            filter.put(STATUS_MASK, &SEEN_REPLY.to_be_bytes());
+            filter.put(CTA_STATUS, &0u32.to_be_bytes());
+            filter.put(CTA_STATUS_MASK, &SEEN_REPLY.to_be_bytes());
             vec![(AF_UNSPEC, filter.bytes)]
         }
     }
 }
 
 /// A filter for one field of the reply tuple.
-fn answers(part: u16, value: &[u8], field: u32) -> Vec<u8> {
+fn answers(part: u16, kind: u16, value: &[u8], field: u32) -> Vec<u8> {
     let mut filter = Attributes::default();
-    filter.nest(TUPLE_REPLY, |tuple| {
-        tuple.nest(part, |thing| {
-            thing.put(1, value);
+    filter.nest(CTA_TUPLE_REPLY, |tuple| {
+        tuple.nest(part, |fields| {
+            fields.put(kind, value);
         });
     });
-    filter.nest(FILTER, |fields| {
-        fields.put(FILTER_REPLY, &field.to_ne_bytes());
+    filter.nest(CTA_FILTER, |fields| {
+        fields.put(CTA_FILTER_REPLY_FLAGS, &field.to_ne_bytes());
     });
     filter.bytes
 }
@@ -265,11 +276,11 @@ struct FlowKey<'a> {
 impl FlowKey<'_> {
     fn attributes(&self) -> Vec<u8> {
         let mut again = Attributes::default();
-        again.nest(TUPLE_REPLY, |nest| {
+        again.nest(CTA_TUPLE_REPLY, |nest| {
             nest.bytes.extend_from_slice(self.answers);
         });
         if let Some(id) = self.id {
-            again.put(ID, id);
+            again.put(CTA_ID, id);
         }
         again.bytes
     }
@@ -285,14 +296,15 @@ fn read_flow(payload: &[u8]) -> Option<(Flow, FlowKey<'_>)> {
     let mut tcp_state = None;
     for (kind, value) in attributes(payload) {
         match kind {
-            TUPLE_ORIGINAL => question = Some(value),
-            TUPLE_REPLY => answers = Some(value),
-            ID => id = Some(value),
-            STATUS => status = number(value)?,
-            TIMEOUT => remaining = number(value)?,
-            PROTOCOL_INFO => {
-                let tcp = find(value, 1);
-                tcp_state = tcp.and_then(|tcp| find(tcp, 1)?.first().copied());
+            CTA_TUPLE_ORIG => question = Some(value),
+            CTA_TUPLE_REPLY => answers = Some(value),
+            CTA_ID => id = Some(value),
+            CTA_STATUS => status = number(value)?,
+            CTA_TIMEOUT => remaining = number(value)?,
+            CTA_PROTOINFO => {
+                let tcp = find(value, CTA_PROTOINFO_TCP);
+                tcp_state =
+                    tcp.and_then(|tcp| find(tcp, CTA_PROTOINFO_TCP_STATE)?.first().copied());
             }
             _ => {}
         }
@@ -325,26 +337,31 @@ struct Tuple {
 
 /// Parses the attributes of a tuple (`enum ctattr_tuple`).
 fn read_tuple(tuple: &[u8]) -> Option<Tuple> {
-    let ip = find(tuple, IP)?;
-    let proto = find(tuple, PROTOCOL)?;
-    let protocol = match i32::from(*find(proto, 1)?.first()?) {
+    let ip = find(tuple, CTA_TUPLE_IP)?;
+    let proto = find(tuple, CTA_TUPLE_PROTO)?;
+    let protocol = match i32::from(*find(proto, CTA_PROTO_NUM)?.first()?) {
         libc::IPPROTO_TCP => Protocol::Tcp,
         libc::IPPROTO_UDP => Protocol::Udp,
         _ => return None,
     };
-    // The IPv6 attributes have the next two numbers.
-    let address = |number| match find(ip, number) {
+    let address = |ipv4, ipv6| match find(ip, ipv4) {
         Some(bytes) => Some(Ipv4Addr::from(<[u8; 4]>::try_from(bytes).ok()?).into()),
         None => {
-            let bytes = <[u8; 16]>::try_from(find(ip, number + 2)?).ok()?;
+            let bytes = <[u8; 16]>::try_from(find(ip, ipv6)?).ok()?;
             Some(Ipv6Addr::from(bytes).into())
         }
     };
-    let port = |number| Some(u16::from_be_bytes(find(proto, number)?.try_into().ok()?));
+    let port = |kind| Some(u16::from_be_bytes(find(proto, kind)?.try_into().ok()?));
     Some(Tuple {
         protocol,
-        source: (address(1)?, port(2)?),
-        destination: (address(2)?, port(3)?),
+        source: (
+            address(CTA_IP_V4_SRC, CTA_IP_V6_SRC)?,
+            port(CTA_PROTO_SRC_PORT)?,
+        ),
+        destination: (
+            address(CTA_IP_V4_DST, CTA_IP_V6_DST)?,
+            port(CTA_PROTO_DST_PORT)?,
+        ),
     })
 }
 

@@ -177,6 +177,7 @@ fn configured_peer(peer: &Peer) -> Attributes {
     configured.put(PEER_FLAGS, &REPLACE_ALLOWED.to_ne_bytes());
     configured.put(PEER_ENDPOINT, &endpoint);
     configured.nest(PEER_ALLOWED, |list| {
+        // An entry of a list has its index in place of a kind.
         list.nest(0, |range| {
             range.put(ALLOWED_FAMILY, &(libc::AF_INET as u16).to_ne_bytes());
             range.put(ALLOWED_ADDRESS, &peer.address.octets());

@@ -1,6 +1,7 @@
 //! Decodes the expressions of other programs' rules (`linux/netfilter/nf_tables.h`), and the
 //! extensions of iptables among them. Pure.
 
+use super::attribute::*;
 use super::clause::Is;
 use super::expression::*;
 use super::field::{Field, big_endian};
@@ -15,8 +16,10 @@ pub(super) fn rule(expressions: &[u8], mut family: Family) -> (Vec<Condition>, O
     let mut register = Register::default();
     let mut was_load = false;
     for (_, expression) in attributes(expressions) {
-        let name = find(expression, 1).map(text).unwrap_or_default();
-        let data = find(expression, 2).unwrap_or_default();
+        let name = find(expression, NFTA_EXPR_NAME)
+            .map(text)
+            .unwrap_or_default();
+        let data = find(expression, NFTA_EXPR_DATA).unwrap_or_default();
         let is_load = matches!(name.as_str(), "meta" | "payload" | "ct");
         match name.as_str() {
             // Several loads in a row are a concatenation.
@@ -27,10 +30,10 @@ pub(super) fn rule(expressions: &[u8], mut family: Family) -> (Vec<Condition>, O
                     mask: None,
                 }
             }
-            "bitwise" => register.mask = value(data, 4),
+            "bitwise" => register.mask = value(data, NFTA_BITWISE_MASK),
             "cmp" => {
                 if let (Some(Content::Field(Field::Family)), Some([number])) =
-                    (register.content, value(data, 3))
+                    (register.content, value(data, NFTA_CMP_DATA))
                 {
                     family = Family::routed(*number).unwrap_or(family);
                 }
@@ -41,11 +44,13 @@ pub(super) fn rule(expressions: &[u8], mut family: Family) -> (Vec<Condition>, O
             }
             "match" => conditions.extend(or_unknown(extension(data))),
             // A limit with a flag matches what exceeds it.
-            "limit" if number(data, 5) == Some(0) => conditions.push(Condition::Usually),
+            "limit" if number(data, NFTA_LIMIT_FLAGS) == Some(0) => {
+                conditions.push(Condition::Usually)
+            }
             "counter" | "log" => {}
             "reject" => return (conditions, Outcome::Drops),
             "immediate" => return (conditions, verdict(data)),
-            "target" if find(data, 1).map(text).as_deref() == Some("REJECT") => {
+            "target" if find(data, NFTA_TARGET_NAME).map(text).as_deref() == Some("REJECT") => {
                 return (conditions, Outcome::Drops);
             }
             _ => {
@@ -80,14 +85,21 @@ enum Content {
 }
 
 fn load(name: &str, data: &[u8], family: Family) -> Option<Content> {
+    // `NFTA_CT_KEY` and `NFTA_PAYLOAD_BASE` have the same number as `NFTA_META_KEY`.
+    let key = number(data, NFTA_META_KEY)?;
     let field =
-        match (name, number(data, 2)?) {
+        match (name, key) {
             ("meta", META_IIFNAME) => return Some(Content::InLink),
             ("meta", META_OIFNAME) => return Some(Content::OutLink),
             ("meta", META_NFPROTO) => Field::Family,
             ("meta", META_L4PROTO) => Field::Protocol,
             ("ct", CT_STATE) => return Some(Content::State),
-            ("payload", header) => match (header, family, number(data, 3)?, number(data, 4)?) {
+            ("payload", header) => match (
+                header,
+                family,
+                number(data, NFTA_PAYLOAD_OFFSET)?,
+                number(data, NFTA_PAYLOAD_LEN)?,
+            ) {
                 (NETWORK_HEADER, Family::Ip, 9, 1) | (NETWORK_HEADER, Family::Ip6, 6, 1) => {
                     Field::Protocol
                 }
@@ -113,8 +125,8 @@ const AT_LEAST: u32 = 5;
 
 impl Register<'_> {
     fn compare(&self, data: &[u8], family: Family) -> Option<Vec<Condition>> {
-        let operator = number(data, 2)?;
-        let bytes = value(data, 3)?;
+        let operator = number(data, NFTA_CMP_OP)?;
+        let bytes = value(data, NFTA_CMP_DATA)?;
         let is = is_unless(operator == UNEQUAL);
         let condition = match (self.content?, operator) {
             (Content::Field(field), EQUAL | UNEQUAL) => {
@@ -170,21 +182,28 @@ impl Register<'_> {
             return None;
         };
         if name == "range" {
-            let values = Ranges::between(big_endian(value(data, 3)?), big_endian(value(data, 4)?));
+            let values = Ranges::between(
+                big_endian(value(data, NFTA_RANGE_FROM_DATA)?),
+                big_endian(value(data, NFTA_RANGE_TO_DATA)?),
+            );
             return Some(Condition::Value(
                 field,
-                is_unless(number(data, 2)? == UNEQUAL),
+                is_unless(number(data, NFTA_RANGE_OP)? == UNEQUAL),
                 values,
             ));
         }
-        let is = is_unless(number(data, 5) == Some(LOOKUP_INVERTED));
-        Some(Condition::InSet(field, is, text(find(data, 1)?)))
+        let is = is_unless(number(data, NFTA_LOOKUP_FLAGS) == Some(LOOKUP_INVERTED));
+        Some(Condition::InSet(
+            field,
+            is,
+            text(find(data, NFTA_LOOKUP_SET)?),
+        ))
     }
 }
 
 /// Decodes a match of iptables. Its data is a struct of `linux/netfilter/xt_*.h`.
 fn extension(data: &[u8]) -> Option<Vec<Condition>> {
-    let info = find(data, 3)?;
+    let info = find(data, NFTA_MATCH_INFO)?;
     let short = |offset: usize| Some(u16::from_ne_bytes(*info.get(offset..)?.first_chunk()?));
     let range = |first, last| Some(Ranges::between(short(first)?.into(), short(last)?.into()));
     let ports = |inverted: u8| {
@@ -198,7 +217,10 @@ fn extension(data: &[u8]) -> Option<Vec<Condition>> {
         ])
     };
 
-    match (text(find(data, 1)?).as_str(), number(data, 2)?) {
+    match (
+        text(find(data, NFTA_MATCH_NAME)?).as_str(),
+        number(data, NFTA_MATCH_REV)?,
+    ) {
         ("comment", _) => Some(Vec::new()),
         ("limit", _) => Some(vec![Condition::Usually]),
         ("udp", 0) => ports(*info.get(8)?),
@@ -227,15 +249,18 @@ fn extension(data: &[u8]) -> Option<Vec<Condition>> {
 }
 
 fn verdict(immediate: &[u8]) -> Outcome {
-    let verdict = find(immediate, 2).and_then(|data| find(data, 2));
+    let verdict =
+        find(immediate, NFTA_IMMEDIATE_DATA).and_then(|data| find(data, NFTA_DATA_VERDICT));
     let verdict = verdict.unwrap_or_default();
-    match number(verdict, 1).map(|code| code as i32) {
+    match number(verdict, NFTA_VERDICT_CODE).map(|code| code as i32) {
         Some(NF_DROP) => Outcome::Drops,
         Some(NF_ACCEPT) => Outcome::Accepts,
         Some(NFT_RETURN) => Outcome::Returns,
-        Some(NFT_JUMP | NFT_GOTO) => {
-            Outcome::JumpsTo(find(verdict, 2).map(text).unwrap_or_default())
-        }
+        Some(NFT_JUMP | NFT_GOTO) => Outcome::JumpsTo(
+            find(verdict, NFTA_VERDICT_CHAIN)
+                .map(text)
+                .unwrap_or_default(),
+        ),
         _ => Outcome::Undecided,
     }
 }
@@ -263,5 +288,5 @@ fn number(data: &[u8], kind: u16) -> Option<u32> {
 }
 
 fn value(data: &[u8], kind: u16) -> Option<&[u8]> {
-    find(find(data, kind)?, 1)
+    find(find(data, kind)?, NFTA_DATA_VALUE)
 }

@@ -3,6 +3,7 @@
 
 use ipnet::IpNet;
 
+use super::attribute::*;
 use super::clause::{Field, Is};
 use super::table::octets;
 use super::wire::{Attributes, Family};
@@ -68,12 +69,6 @@ const RTN_LOCAL: u32 = 2;
 const REGISTERS: u32 = 8;
 const VERDICT_REGISTER: u32 = 0;
 
-const EXPR_NAME: u16 = 1;
-const EXPR_DATA: u16 = 2;
-const LIST_ELEM: u16 = 1;
-const DATA_VALUE: u16 = 1;
-const DATA_VERDICT: u16 = 2;
-
 /// A rule's list of expressions.
 #[derive(Debug)]
 pub(crate) struct Expressions {
@@ -91,22 +86,26 @@ impl Expressions {
     }
 
     pub(super) fn add(&mut self, name: &str, fill: impl FnOnce(&mut Attributes)) -> &mut Self {
-        self.list.nest(LIST_ELEM, |element| {
-            element.put_str(EXPR_NAME, name).nest(EXPR_DATA, fill);
+        self.list.nest(NFTA_LIST_ELEM, |element| {
+            element
+                .put_str(NFTA_EXPR_NAME, name)
+                .nest(NFTA_EXPR_DATA, fill);
         });
         self
     }
 
     pub(super) fn meta(&mut self, key: u32, register: u32) -> &mut Self {
         self.add("meta", |a| {
-            a.put_u32(2, key).put_u32(1, REGISTERS + register);
+            a.put_u32(NFTA_META_KEY, key)
+                .put_u32(NFTA_META_DREG, REGISTERS + register);
         })
     }
 
     /// A property of the packet, such as its mark, becomes what the first register holds.
     pub(super) fn set_meta(&mut self, key: u32) -> &mut Self {
         self.add("meta", |a| {
-            a.put_u32(2, key).put_u32(3, REGISTERS);
+            a.put_u32(NFTA_META_KEY, key)
+                .put_u32(NFTA_META_SREG, REGISTERS);
         })
     }
 
@@ -116,30 +115,33 @@ impl Expressions {
 
     pub(super) fn ct_into(&mut self, key: u32, register: u32) -> &mut Self {
         self.add("ct", |a| {
-            a.put_u32(2, key).put_u32(1, REGISTERS + register);
+            a.put_u32(NFTA_CT_KEY, key)
+                .put_u32(NFTA_CT_DREG, REGISTERS + register);
         })
     }
 
     pub(super) fn set_ct_mark(&mut self) -> &mut Self {
         self.add("ct", |a| {
-            a.put_u32(2, CT_MARK).put_u32(4, REGISTERS);
+            a.put_u32(NFTA_CT_KEY, CT_MARK)
+                .put_u32(NFTA_CT_SREG, REGISTERS);
         })
     }
 
     /// Sets the conntrack zone for the original direction of the flow.
     pub(super) fn set_original_zone(&mut self) -> &mut Self {
         self.add("ct", |a| {
-            a.put_u32(2, CT_ZONE).put_u32(4, REGISTERS);
-            a.put(3, &[CT_ORIGINAL]);
+            a.put_u32(NFTA_CT_KEY, CT_ZONE)
+                .put_u32(NFTA_CT_SREG, REGISTERS);
+            a.put(NFTA_CT_DIRECTION, &[CT_ORIGINAL]);
         })
     }
 
     fn payload(&mut self, base: u32, offset: u32, length: u32, register: u32) -> &mut Self {
         self.add("payload", |a| {
-            a.put_u32(1, REGISTERS + register)
-                .put_u32(2, base)
-                .put_u32(3, offset)
-                .put_u32(4, length);
+            a.put_u32(NFTA_PAYLOAD_DREG, REGISTERS + register)
+                .put_u32(NFTA_PAYLOAD_BASE, base)
+                .put_u32(NFTA_PAYLOAD_OFFSET, offset)
+                .put_u32(NFTA_PAYLOAD_LEN, length);
         })
     }
 
@@ -205,19 +207,19 @@ impl Expressions {
 
     pub(super) fn destination_type(&mut self) -> &mut Self {
         self.add("fib", |a| {
-            a.put_u32(1, REGISTERS)
-                .put_u32(2, FIB_RESULT_ADDRTYPE)
-                .put_u32(3, FIB_F_DADDR);
+            a.put_u32(NFTA_FIB_DREG, REGISTERS)
+                .put_u32(NFTA_FIB_RESULT, FIB_RESULT_ADDRTYPE)
+                .put_u32(NFTA_FIB_FLAGS, FIB_F_DADDR);
         })
         .compare(Is::Same, &RTN_LOCAL.to_ne_bytes())
     }
 
     pub(super) fn compare(&mut self, is: Is, value: &[u8]) -> &mut Self {
         self.add("cmp", |a| {
-            a.put_u32(1, REGISTERS)
-                .put_u32(2, is as u32)
-                .nest(3, |data| {
-                    data.put(DATA_VALUE, value);
+            a.put_u32(NFTA_CMP_SREG, REGISTERS)
+                .put_u32(NFTA_CMP_OP, is as u32)
+                .nest(NFTA_CMP_DATA, |data| {
+                    data.put(NFTA_DATA_VALUE, value);
                 });
         })
     }
@@ -239,8 +241,8 @@ impl Expressions {
 
     fn original(&mut self, key: u32) -> &mut Self {
         self.add("ct", |a| {
-            a.put_u32(2, key).put_u32(1, REGISTERS);
-            a.put(3, &[CT_ORIGINAL]);
+            a.put_u32(NFTA_CT_KEY, key).put_u32(NFTA_CT_DREG, REGISTERS);
+            a.put(NFTA_CT_DIRECTION, &[CT_ORIGINAL]);
         })
     }
 
@@ -249,10 +251,11 @@ impl Expressions {
             return self.compare(Is::Same, first);
         }
         self.add("range", |a| {
-            a.put_u32(1, REGISTERS).put_u32(2, Is::Same as u32);
-            for (kind, end) in [(3, first), (4, last)] {
+            a.put_u32(NFTA_RANGE_SREG, REGISTERS)
+                .put_u32(NFTA_RANGE_OP, Is::Same as u32);
+            for (kind, end) in [(NFTA_RANGE_FROM_DATA, first), (NFTA_RANGE_TO_DATA, last)] {
                 a.nest(kind, |data| {
-                    data.put(DATA_VALUE, end);
+                    data.put(NFTA_DATA_VALUE, end);
                 });
             }
         })
@@ -261,13 +264,14 @@ impl Expressions {
     /// Applies a mask to the first registers.
     pub(super) fn mask(&mut self, mask: &[u8]) -> &mut Self {
         self.add("bitwise", |a| {
-            a.put_u32(1, REGISTERS).put_u32(2, REGISTERS);
-            a.put_u32(3, mask.len() as u32);
-            a.nest(4, |data| {
-                data.put(DATA_VALUE, mask);
+            a.put_u32(NFTA_BITWISE_SREG, REGISTERS)
+                .put_u32(NFTA_BITWISE_DREG, REGISTERS);
+            a.put_u32(NFTA_BITWISE_LEN, mask.len() as u32);
+            a.nest(NFTA_BITWISE_MASK, |data| {
+                data.put(NFTA_DATA_VALUE, mask);
             });
-            a.nest(5, |data| {
-                data.put(DATA_VALUE, &[0; 16][..mask.len()]);
+            a.nest(NFTA_BITWISE_XOR, |data| {
+                data.put(NFTA_DATA_VALUE, &[0; 16][..mask.len()]);
             });
         })
     }
@@ -284,9 +288,10 @@ impl Expressions {
 
     pub(super) fn lookup(&mut self, set: &str, into: Option<u32>) -> &mut Self {
         self.add("lookup", |a| {
-            a.put_str(1, set).put_u32(2, REGISTERS);
+            a.put_str(NFTA_LOOKUP_SET, set)
+                .put_u32(NFTA_LOOKUP_SREG, REGISTERS);
             if let Some(register) = into {
-                a.put_u32(3, REGISTERS + register);
+                a.put_u32(NFTA_LOOKUP_DREG, REGISTERS + register);
             }
         })
     }
@@ -294,32 +299,36 @@ impl Expressions {
     /// Goes on unless the set has it.
     pub(super) fn lookup_none(&mut self, set: &str) -> &mut Self {
         self.add("lookup", |a| {
-            a.put_str(1, set).put_u32(2, REGISTERS);
-            a.put_u32(5, LOOKUP_INVERTED);
+            a.put_str(NFTA_LOOKUP_SET, set)
+                .put_u32(NFTA_LOOKUP_SREG, REGISTERS);
+            a.put_u32(NFTA_LOOKUP_FLAGS, LOOKUP_INVERTED);
         })
     }
 
     /// Does what a map of verdicts says.
     pub(super) fn follow(&mut self, map: &str) -> &mut Self {
         self.add("lookup", |a| {
-            a.put_str(1, map).put_u32(2, REGISTERS);
-            a.put_u32(3, VERDICT_REGISTER);
+            a.put_str(NFTA_LOOKUP_SET, map)
+                .put_u32(NFTA_LOOKUP_SREG, REGISTERS);
+            a.put_u32(NFTA_LOOKUP_DREG, VERDICT_REGISTER);
         })
     }
 
     /// Puts what the registers hold into a set, unless it is there.
     pub(super) fn remember(&mut self, set: &str) -> &mut Self {
         self.add("dynset", |a| {
-            a.put_str(1, set).put_u32(3, DYNSET_ADD);
-            a.put_u32(4, REGISTERS);
+            a.put_str(NFTA_DYNSET_SET_NAME, set)
+                .put_u32(NFTA_DYNSET_OP, DYNSET_ADD);
+            a.put_u32(NFTA_DYNSET_SREG_KEY, REGISTERS);
         })
     }
 
     /// A random number below `of`.
     pub(super) fn random(&mut self, of: u32, register: u32) -> &mut Self {
         self.add("numgen", |a| {
-            a.put_u32(1, REGISTERS + register).put_u32(2, of);
-            a.put_u32(3, NUMGEN_RANDOM);
+            a.put_u32(NFTA_NG_DREG, REGISTERS + register)
+                .put_u32(NFTA_NG_MODULUS, of);
+            a.put_u32(NFTA_NG_TYPE, NUMGEN_RANDOM);
         })
     }
 
@@ -329,9 +338,12 @@ impl Expressions {
 
     pub(super) fn constant_into(&mut self, value: &[u8], register: u32) -> &mut Self {
         self.add("immediate", |a| {
-            a.put_u32(1, REGISTERS + register).nest(2, |data| {
-                data.put(DATA_VALUE, value);
-            });
+            a.put_u32(NFTA_IMMEDIATE_DREG, REGISTERS + register).nest(
+                NFTA_IMMEDIATE_DATA,
+                |data| {
+                    data.put(NFTA_DATA_VALUE, value);
+                },
+            );
         })
     }
 
@@ -339,8 +351,9 @@ impl Expressions {
     pub(super) fn translate_source(&mut self) -> &mut Self {
         let family = self.family as u32;
         self.add("nat", |a| {
-            a.put_u32(1, NAT_SNAT).put_u32(2, family);
-            a.put_u32(3, REGISTERS);
+            a.put_u32(NFTA_NAT_TYPE, NAT_SNAT)
+                .put_u32(NFTA_NAT_FAMILY, family);
+            a.put_u32(NFTA_NAT_REG_ADDR_MIN, REGISTERS);
         })
     }
 
@@ -348,8 +361,9 @@ impl Expressions {
     pub(super) fn translate_destination(&mut self) -> &mut Self {
         let family = self.family as u32;
         self.add("nat", |a| {
-            a.put_u32(1, NAT_DNAT).put_u32(2, family);
-            a.put_u32(3, REGISTERS);
+            a.put_u32(NFTA_NAT_TYPE, NAT_DNAT)
+                .put_u32(NFTA_NAT_FAMILY, family);
+            a.put_u32(NFTA_NAT_REG_ADDR_MIN, REGISTERS);
         })
     }
 
@@ -358,14 +372,17 @@ impl Expressions {
         let family = self.family as u32;
         let port = REGISTERS + self.family.registers();
         self.add("nat", |a| {
-            a.put_u32(1, NAT_DNAT).put_u32(2, family);
-            a.put_u32(3, REGISTERS).put_u32(5, port);
+            a.put_u32(NFTA_NAT_TYPE, NAT_DNAT)
+                .put_u32(NFTA_NAT_FAMILY, family);
+            a.put_u32(NFTA_NAT_REG_ADDR_MIN, REGISTERS)
+                .put_u32(NFTA_NAT_REG_PROTO_MIN, port);
         })
     }
 
     pub(super) fn reject_by_reset(&mut self) -> &mut Self {
         self.add("reject", |a| {
-            a.put_u32(1, REJECT_TCP_RESET).put(2, &[0]);
+            a.put_u32(NFTA_REJECT_TYPE, REJECT_TCP_RESET)
+                .put(NFTA_REJECT_ICMP_CODE, &[0]);
         })
     }
 
@@ -375,24 +392,25 @@ impl Expressions {
             Family::Ip6 => ICMPV6_PORT_UNREACHABLE,
         };
         self.add("reject", |a| {
-            a.put_u32(1, REJECT_ICMP_UNREACHABLE).put(2, &[code]);
+            a.put_u32(NFTA_REJECT_TYPE, REJECT_ICMP_UNREACHABLE)
+                .put(NFTA_REJECT_ICMP_CODE, &[code]);
         })
     }
 
     pub(super) fn verdict(&mut self, code: i32, chain: Option<&str>) -> &mut Self {
         self.add("immediate", |a| {
-            a.put_u32(1, VERDICT_REGISTER)
-                .nest(2, |data| verdict(data, code, chain));
+            a.put_u32(NFTA_IMMEDIATE_DREG, VERDICT_REGISTER)
+                .nest(NFTA_IMMEDIATE_DATA, |data| verdict(data, code, chain));
         })
     }
 }
 
 /// A verdict as data: of a rule or of a map's element.
 pub(super) fn verdict(data: &mut Attributes, code: i32, chain: Option<&str>) {
-    data.nest(DATA_VERDICT, |verdict| {
-        verdict.put(1, &code.to_be_bytes());
+    data.nest(NFTA_DATA_VERDICT, |verdict| {
+        verdict.put(NFTA_VERDICT_CODE, &code.to_be_bytes());
         if let Some(chain) = chain {
-            verdict.put_str(2, chain);
+            verdict.put_str(NFTA_VERDICT_CHAIN, chain);
         }
     });
 }

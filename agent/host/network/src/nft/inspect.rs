@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use super::attribute::*;
 use super::kernel::Nft;
 use super::table::{Set, Table, tag};
 use super::wire::{self, Attributes, DUMP, Family, Kind, attributes};
@@ -19,7 +20,7 @@ impl Nft {
             .ask(&request)
             .map_err(Error::system("read", "nftables generation"))?;
         let payload = answers.first().and_then(|a| a.get(wire::PAYLOAD.start..));
-        let number = payload.and_then(|payload| find(payload, 1));
+        let number = payload.and_then(|payload| find(payload, NFTA_GEN_ID));
         let number = number.and_then(|bytes| bytes.try_into().ok());
         number.map(u32::from_be_bytes).ok_or_else(|| {
             Error::system("read", "nftables generation")(io::Error::other("no answer"))
@@ -61,16 +62,18 @@ impl Nft {
     /// The tags of each chain's rules.
     fn rules(&mut self, family: Family, table: &str) -> io::Result<BTreeMap<String, Vec<Vec<u8>>>> {
         let mut question = Attributes::default();
-        question.put_str(1, table);
+        question.put_str(NFTA_RULE_TABLE, table);
         let request = wire::request(Kind::GetRule, DUMP, Some(family), &question.bytes);
         let mut rules: BTreeMap<String, Vec<Vec<u8>>> = BTreeMap::new();
         for answer in self.ask(&request)? {
             let payload = answer.get(wire::PAYLOAD.start..).unwrap_or_default();
-            if find(payload, 1).map(text).as_deref() != Some(table) {
+            if find(payload, NFTA_RULE_TABLE).map(text).as_deref() != Some(table) {
                 continue;
             }
-            let chain = find(payload, 2).map(text).unwrap_or_default();
-            let tag = find(payload, 7).unwrap_or_default().to_vec();
+            let chain = find(payload, NFTA_RULE_CHAIN).map(text).unwrap_or_default();
+            let tag = find(payload, NFTA_RULE_USERDATA)
+                .unwrap_or_default()
+                .to_vec();
             rules.entry(chain).or_default().push(tag);
         }
         Ok(rules)
@@ -83,12 +86,16 @@ impl Nft {
         set: &str,
     ) -> io::Result<BTreeSet<WireElement>> {
         let mut question = Attributes::default();
-        question.put_str(1, table).put_str(2, set);
+        question
+            .put_str(NFTA_SET_ELEM_LIST_TABLE, table)
+            .put_str(NFTA_SET_ELEM_LIST_SET, set);
         let request = wire::request(Kind::GetSetElem, DUMP, Some(family), &question.bytes);
         let mut held = BTreeSet::new();
         for answer in self.ask(&request)? {
             let payload = answer.get(wire::PAYLOAD.start..).unwrap_or_default();
-            held.extend(read_list(find(payload, 3).unwrap_or_default()));
+            held.extend(read_list(
+                find(payload, NFTA_SET_ELEM_LIST_ELEMENTS).unwrap_or_default(),
+            ));
         }
         Ok(held)
     }
@@ -108,18 +115,25 @@ pub(super) struct WireElement {
 
 fn read_list(list: &[u8]) -> impl Iterator<Item = WireElement> {
     attributes(list).map(|(_, element)| {
-        let data = find(element, 2).unwrap_or_default();
-        let flags = find(element, 3).and_then(|flags| flags.try_into().ok());
+        let data = find(element, NFTA_SET_ELEM_DATA).unwrap_or_default();
+        let flags = find(element, NFTA_SET_ELEM_FLAGS).and_then(|flags| flags.try_into().ok());
         WireElement {
-            key: find(element, 1)
-                .and_then(|key| find(key, 1))
+            key: find(element, NFTA_SET_ELEM_KEY)
+                .and_then(|key| find(key, NFTA_DATA_VALUE))
                 .unwrap_or_default()
                 .to_vec(),
             flags: flags.map_or(0, u32::from_be_bytes),
-            value: find(data, 1).unwrap_or_default().to_vec(),
-            verdict: find(data, 2).map(|verdict| {
-                let code = find(verdict, 1).unwrap_or_default().to_vec();
-                (code, find(verdict, 2).map(text).unwrap_or_default())
+            value: find(data, NFTA_DATA_VALUE).unwrap_or_default().to_vec(),
+            verdict: find(data, NFTA_DATA_VERDICT).map(|verdict| {
+                let code = find(verdict, NFTA_VERDICT_CODE)
+                    .unwrap_or_default()
+                    .to_vec();
+                (
+                    code,
+                    find(verdict, NFTA_VERDICT_CHAIN)
+                        .map(text)
+                        .unwrap_or_default(),
+                )
             }),
         }
     })

@@ -8,6 +8,7 @@ use netlink_sys::Socket;
 use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 
+use super::attribute::*;
 use super::delta::delta;
 use super::ruleset::Ruleset;
 use super::table::{self, Datum, Element, NAME, Table};
@@ -135,7 +136,7 @@ impl Nft {
     /// Whether a table is there.
     pub fn has_table(&mut self, family: Family, name: &str) -> Result<bool> {
         let mut question = Attributes::default();
-        question.put_str(1, name);
+        question.put_str(NFTA_TABLE_NAME, name);
         self.is_found(Kind::GetTable, family, &question.bytes)
     }
 
@@ -160,9 +161,12 @@ impl Nft {
     pub fn has_key(&mut self, table: &str, set: &str, key: Vec<Datum>) -> Result<bool> {
         let key = Element { key, value: vec![] };
         let mut question = Attributes::default();
-        question.put_str(1, table).put_str(2, set).nest(3, |list| {
-            key.list(list);
-        });
+        question
+            .put_str(NFTA_SET_ELEM_LIST_TABLE, table)
+            .put_str(NFTA_SET_ELEM_LIST_SET, set)
+            .nest(NFTA_SET_ELEM_LIST_ELEMENTS, |list| {
+                key.list(list);
+            });
         self.is_found(Kind::GetSetElem, Family::Ip, &question.bytes)
     }
 
@@ -313,15 +317,15 @@ fn read_chain(message: &[u8]) -> Option<BaseChain> {
     let mut policy = 1;
     for (attribute, value) in wire::attributes(message.get(wire::PAYLOAD.start..)?) {
         match attribute {
-            1 => table = text(value),
-            3 => name = text(value),
-            4 => {
+            NFTA_CHAIN_TABLE => table = text(value),
+            NFTA_CHAIN_NAME => name = text(value),
+            NFTA_CHAIN_HOOK => {
                 hook = wire::attributes(value)
-                    .find(|(kind, _)| *kind == 1)
+                    .find(|(kind, _)| *kind == NFTA_HOOK_HOOKNUM)
                     .and_then(|(_, v)| number(v))
             }
-            5 => policy = number(value)?,
-            7 => kind = text(value),
+            NFTA_CHAIN_POLICY => policy = number(value)?,
+            NFTA_CHAIN_TYPE => kind = text(value),
             _ => {}
         }
     }

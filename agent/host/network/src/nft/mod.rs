@@ -4,11 +4,13 @@
 //!   [`table::Table`].
 //! - [`table`] and [`clause`] are a table's parts; each knows its text (as `nft list table` shows
 //!   it, in `text`) and its encoding (`linux/netfilter/nf_tables.h`, in `expression` for rules).
+//! - `attribute` has the numbers of the kernel's attributes.
 //! - `delta` is what changes one table into another, in one batch.
 //! - [`wire`] packs attributes and messages, `kernel` sends them in one atomic batch, `inspect`
 //!   reads back whether the kernel still holds what it was sent, `others` reads and changes other
 //!   programs' tables, whose rules `decode` understands.
 
+mod attribute;
 pub mod clause;
 mod decode;
 mod delta;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::attribute::*;
 use super::decode;
 use super::expression::Expressions;
 use super::field::{Field, big_endian};
@@ -18,7 +19,7 @@ impl Nft {
     /// The rules of a table, chain by chain in their order.
     pub(crate) fn rules_of(&mut self, family: Family, table: &str) -> Result<Vec<Rule>> {
         let mut question = Attributes::default();
-        question.put_str(1, table);
+        question.put_str(NFTA_RULE_TABLE, table);
         let request = wire::request(Kind::GetRule, DUMP, Some(family), &question.bytes);
         let object = format_args!("rules of table {} {table}", family.name());
         let answers = self.ask(&request).map_err(Error::system("list", object))?;
@@ -92,17 +93,22 @@ impl Nft {
                 Some(_) => CREATE,
             };
             batch.push(Kind::NewRule, flags, "rules", |a| {
-                a.put_str(1, table).put_str(2, chain);
-                a.nest(4, |list| *list = expressions(family, opening));
+                a.put_str(NFTA_RULE_TABLE, table)
+                    .put_str(NFTA_RULE_CHAIN, chain);
+                a.nest(NFTA_RULE_EXPRESSIONS, |list| {
+                    *list = expressions(family, opening)
+                });
                 if let Some(before) = edit.before {
-                    a.put_u64(6, before);
+                    a.put_u64(NFTA_RULE_POSITION, before);
                 }
-                a.put(7, &comment(&opening.note));
+                a.put(NFTA_RULE_USERDATA, &comment(&opening.note));
             });
         }
         for handle in &edit.remove {
             batch.push(Kind::DelRule, 0, "rules", |a| {
-                a.put_str(1, table).put_str(2, chain).put_u64(3, *handle);
+                a.put_str(NFTA_RULE_TABLE, table)
+                    .put_str(NFTA_RULE_CHAIN, chain)
+                    .put_u64(NFTA_RULE_HANDLE, *handle);
             });
         }
         self.commit("change", batch.finish())
@@ -126,13 +132,16 @@ fn comment(note: &str) -> Vec<u8> {
 
 fn read(message: &[u8], family: Family, table: &str) -> Option<Rule> {
     let payload = message.get(wire::PAYLOAD.start..)?;
-    if text(find(payload, 1)?) != table {
+    if text(find(payload, NFTA_RULE_TABLE)?) != table {
         return None;
     }
-    let (conditions, outcome) = decode::rule(find(payload, 4).unwrap_or_default(), family);
+    let (conditions, outcome) = decode::rule(
+        find(payload, NFTA_RULE_EXPRESSIONS).unwrap_or_default(),
+        family,
+    );
     Some(Rule {
-        chain: text(find(payload, 2)?),
-        handle: u64::from_be_bytes(find(payload, 3)?.try_into().ok()?),
+        chain: text(find(payload, NFTA_RULE_CHAIN)?),
+        handle: u64::from_be_bytes(find(payload, NFTA_RULE_HANDLE)?.try_into().ok()?),
         note: note(payload).unwrap_or_default(),
         conditions,
         outcome,
@@ -141,7 +150,7 @@ fn read(message: &[u8], family: Family, table: &str) -> Option<Rule> {
 
 /// The comment, which older versions of `iptables` write as an expression.
 fn note(payload: &[u8]) -> Option<String> {
-    let mut notes = find(payload, 7).unwrap_or_default();
+    let mut notes = find(payload, NFTA_RULE_USERDATA).unwrap_or_default();
     while let [kind, length, rest @ ..] = notes {
         let (value, next) = rest.split_at_checked(usize::from(*length))?;
         if *kind == COMMENT {
@@ -149,11 +158,13 @@ fn note(payload: &[u8]) -> Option<String> {
         }
         notes = next;
     }
-    let mut expressions = attributes(find(payload, 4)?).map(|(_, expression)| expression);
+    let mut expressions =
+        attributes(find(payload, NFTA_RULE_EXPRESSIONS)?).map(|(_, expression)| expression);
     expressions.find_map(|expression| {
-        let data = find(expression, 2)?;
-        let is_note = text(find(expression, 1)?) == "match" && text(find(data, 1)?) == "comment";
-        find(data, 3).filter(|_| is_note).map(text)
+        let data = find(expression, NFTA_EXPR_DATA)?;
+        let is_note = text(find(expression, NFTA_EXPR_NAME)?) == "match"
+            && text(find(data, NFTA_MATCH_NAME)?) == "comment";
+        find(data, NFTA_MATCH_INFO).filter(|_| is_note).map(text)
     })
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::attribute::*;
 use super::wire::{Batch, Kind, PAYLOAD, attributes};
 use crate::netlink::split_message;
 
@@ -25,8 +26,8 @@ impl Replay {
             let kind = u16::from_ne_bytes([message[4], message[5]]);
             let payload = &message[PAYLOAD.start..];
             let is = |wanted: Kind| wanted.message_type() == kind;
-            let chain = || text(find(payload, 2).unwrap_or_default());
-            let named = || text(find(payload, 3).unwrap_or_default());
+            let chain = || text(find(payload, NFTA_RULE_CHAIN).unwrap_or_default());
+            let named = || text(find(payload, NFTA_CHAIN_NAME).unwrap_or_default());
             if is(Kind::DelTable) {
                 *self = Replay::default();
             } else if is(Kind::NewChain) {
@@ -38,9 +39,9 @@ impl Replay {
                 self.chains.get_mut(&chain()).unwrap().clear();
             } else if is(Kind::NewRule) {
                 let rules = self.chains.get_mut(&chain()).unwrap();
-                rules.push(find(payload, 7).unwrap().to_vec());
+                rules.push(find(payload, NFTA_RULE_USERDATA).unwrap().to_vec());
             } else if is(Kind::NewSet) {
-                let name = text(find(payload, 2).unwrap());
+                let name = text(find(payload, NFTA_SET_NAME).unwrap());
                 assert_eq!(self.sets.insert(name, BTreeMap::new()), None);
             } else if is(Kind::NewSetElem) || is(Kind::DelSetElem) {
                 self.elements(payload, is(Kind::NewSetElem));
@@ -50,12 +51,16 @@ impl Replay {
     }
 
     fn elements(&mut self, payload: &[u8], add: bool) {
-        let set = text(find(payload, 2).unwrap());
+        let set = text(find(payload, NFTA_SET_ELEM_LIST_SET).unwrap());
         let set = self.sets.get_mut(&set).unwrap();
-        for (_, element) in attributes(find(payload, 3).unwrap()) {
-            let flags = find(element, 3).unwrap_or_default().to_vec();
-            let key = (find(element, 1).unwrap().to_vec(), flags);
-            let value = find(element, 2).unwrap_or_default().to_vec();
+        for (_, element) in attributes(find(payload, NFTA_SET_ELEM_LIST_ELEMENTS).unwrap()) {
+            let flags = find(element, NFTA_SET_ELEM_FLAGS)
+                .unwrap_or_default()
+                .to_vec();
+            let key = (find(element, NFTA_SET_ELEM_KEY).unwrap().to_vec(), flags);
+            let value = find(element, NFTA_SET_ELEM_DATA)
+                .unwrap_or_default()
+                .to_vec();
             if add {
                 assert_eq!(set.insert(key, value), None);
             } else {
@@ -68,7 +73,7 @@ impl Replay {
     fn check_jumps(&self) {
         let values = self.sets.values().flat_map(BTreeMap::values);
         let chains = values
-            .filter_map(|value| find(find(value, 2)?, 2).map(text))
+            .filter_map(|value| find(find(value, NFTA_DATA_VERDICT)?, NFTA_VERDICT_CHAIN).map(text))
             .collect::<BTreeSet<_>>();
         for chain in chains {
             assert!(self.chains.contains_key(&chain), "{chain}");

@@ -6,8 +6,9 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use ipnet::{IpNet, Ipv4Net};
 
+use super::attribute::*;
 use super::clause::{Clause, link_name};
-use super::expression::{Expressions, NFT_GOTO, NFT_JUMP, verdict};
+use super::expression::{Expressions, NF_ACCEPT, NFT_GOTO, NFT_JUMP, verdict};
 use super::typed;
 use super::wire::{APPEND, Attributes, Batch, CREATE, Family, Kind};
 use crate::netlink::MacAddr;
@@ -221,14 +222,15 @@ pub(crate) fn removal(family: Family, name: &'static str) -> Batch<'static> {
 fn new_table(batch: &mut Batch<'_>) {
     let name = batch.table;
     batch.push(Kind::NewTable, CREATE, "all", |a| {
-        a.put_str(1, name).put_u32(2, 0);
+        a.put_str(NFTA_TABLE_NAME, name)
+            .put_u32(NFTA_TABLE_FLAGS, 0);
     });
 }
 
 fn delete_table(batch: &mut Batch<'_>) {
     let name = batch.table;
     batch.push(Kind::DelTable, 0, "all", |a| {
-        a.put_str(1, name);
+        a.put_str(NFTA_TABLE_NAME, name);
     });
 }
 
@@ -261,11 +263,13 @@ fn elements_message<'a>(
     let table = batch.table;
     for chunk in elements.chunks(CHUNK) {
         batch.push(kind, flags, format!("elements of {set}"), |a| {
-            a.put_str(1, table).put_str(2, set).nest(3, |list| {
-                for element in chunk {
-                    element.list(list);
-                }
-            });
+            a.put_str(NFTA_SET_ELEM_LIST_TABLE, table)
+                .put_str(NFTA_SET_ELEM_LIST_SET, set)
+                .nest(NFTA_SET_ELEM_LIST_ELEMENTS, |list| {
+                    for element in chunk {
+                        element.list(list);
+                    }
+                });
         });
     }
 }
@@ -278,26 +282,30 @@ impl Element {
     /// end.
     pub(crate) fn list(&self, list: &mut Attributes) {
         for (key, flags) in self.ends() {
-            list.nest(1, |element| {
-                element.nest(1, |value| {
-                    value.put(1, &key);
+            list.nest(NFTA_LIST_ELEM, |element| {
+                element.nest(NFTA_SET_ELEM_KEY, |value| {
+                    value.put(NFTA_DATA_VALUE, &key);
                 });
                 match self.value.as_slice() {
                     [] => {}
                     [Datum::Jump(chain)] => {
-                        element.nest(2, |value| verdict(value, NFT_JUMP, Some(chain)));
+                        element.nest(NFTA_SET_ELEM_DATA, |value| {
+                            verdict(value, NFT_JUMP, Some(chain))
+                        });
                     }
                     [Datum::Goto(chain)] => {
-                        element.nest(2, |value| verdict(value, NFT_GOTO, Some(chain)));
+                        element.nest(NFTA_SET_ELEM_DATA, |value| {
+                            verdict(value, NFT_GOTO, Some(chain))
+                        });
                     }
                     data => {
-                        element.nest(2, |value| {
-                            value.put(1, &bytes(data));
+                        element.nest(NFTA_SET_ELEM_DATA, |value| {
+                            value.put(NFTA_DATA_VALUE, &bytes(data));
                         });
                     }
                 }
                 if flags != 0 {
-                    element.put_u32(3, flags);
+                    element.put_u32(NFTA_SET_ELEM_FLAGS, flags);
                 }
             });
         }
@@ -427,22 +435,24 @@ impl Set {
             | flag(!self.value.is_empty(), Set::MAP)
             | flag(self.timeout.is_some(), Set::TIMEOUT | Set::BY_RULES);
         batch.push(Kind::NewSet, CREATE, format!("set {}", self.name), |a| {
-            a.put_str(1, table).put_str(2, self.name).put_u32(3, flags);
-            a.put_u32(4, numbers(self.key, family));
-            a.put_u32(5, length(self.key, family));
+            a.put_str(NFTA_SET_TABLE, table)
+                .put_str(NFTA_SET_NAME, self.name)
+                .put_u32(NFTA_SET_FLAGS, flags);
+            a.put_u32(NFTA_SET_KEY_TYPE, numbers(self.key, family));
+            a.put_u32(NFTA_SET_KEY_LEN, length(self.key, family));
             if !self.value.is_empty() {
-                a.put_u32(6, numbers(self.value, family));
+                a.put_u32(NFTA_SET_DATA_TYPE, numbers(self.value, family));
                 if self.value != [Type::Verdict] {
-                    a.put_u32(7, length(self.value, family));
+                    a.put_u32(NFTA_SET_DATA_LEN, length(self.value, family));
                 }
             }
             if let Some(seconds) = self.timeout {
-                a.nest(9, |description| {
-                    description.put_u32(1, Set::ROOM);
+                a.nest(NFTA_SET_DESC, |description| {
+                    description.put_u32(NFTA_SET_DESC_SIZE, Set::ROOM);
                 });
-                a.put_u64(11, 1000 * u64::from(seconds));
+                a.put_u64(NFTA_SET_TIMEOUT, 1000 * u64::from(seconds));
             }
-            a.put_u32(10, index as u32 + 1);
+            a.put_u32(NFTA_SET_ID, index as u32 + 1);
             // For listings: what `nft` shall read in the host's byte order
             // (`NFTNL_UDATA_SET_KEYBYTEORDER` and `..DATA..`), and of what types it shall take it
             // to be (`NFTNL_UDATA_SET_KEY_TYPEOF` and `..DATA..`).
@@ -458,7 +468,7 @@ impl Set {
                 native.extend(typed::put(4, &typed::note(self.value, family)));
             }
             if !native.is_empty() {
-                a.put(13, &native);
+                a.put(NFTA_SET_USERDATA, &native);
             }
         });
     }
@@ -472,13 +482,15 @@ impl Chain {
             CREATE,
             format!("chain {}", self.name),
             |a| {
-                a.put_str(1, table).put_str(3, &self.name);
+                a.put_str(NFTA_CHAIN_TABLE, table)
+                    .put_str(NFTA_CHAIN_NAME, &self.name);
                 if let Some(hook) = self.hook {
-                    a.nest(4, |h| {
-                        h.put_u32(1, hook.point as u32)
-                            .put(2, &hook.priority.to_be_bytes());
+                    a.nest(NFTA_CHAIN_HOOK, |h| {
+                        h.put_u32(NFTA_HOOK_HOOKNUM, hook.point as u32)
+                            .put(NFTA_HOOK_PRIORITY, &hook.priority.to_be_bytes());
                     });
-                    a.put_u32(5, 1 /* NF_ACCEPT */).put_str(7, hook.kind);
+                    a.put_u32(NFTA_CHAIN_POLICY, NF_ACCEPT as u32)
+                        .put_str(NFTA_CHAIN_TYPE, hook.kind);
                 }
             },
         );
@@ -498,9 +510,10 @@ impl Chain {
                     for clause in rule {
                         clause.encode(&mut expressions);
                     }
-                    a.put_str(1, table).put_str(2, &self.name);
-                    a.nest(4, |list| *list = expressions.list);
-                    a.put(7, &tag(rule, family));
+                    a.put_str(NFTA_RULE_TABLE, table)
+                        .put_str(NFTA_RULE_CHAIN, &self.name);
+                    a.nest(NFTA_RULE_EXPRESSIONS, |list| *list = expressions.list);
+                    a.put(NFTA_RULE_USERDATA, &tag(rule, family));
                 },
             );
         }
@@ -511,7 +524,8 @@ impl Chain {
         let table = batch.table;
         let subject = format!("rules of chain {}", self.name);
         batch.push(Kind::DelRule, 0, subject, |a| {
-            a.put_str(1, table).put_str(2, &self.name);
+            a.put_str(NFTA_RULE_TABLE, table)
+                .put_str(NFTA_RULE_CHAIN, &self.name);
         });
     }
 
@@ -519,7 +533,8 @@ impl Chain {
     pub(super) fn delete(&self, batch: &mut Batch<'_>) {
         let table = batch.table;
         batch.push(Kind::DelChain, 0, format!("chain {}", self.name), |a| {
-            a.put_str(1, table).put_str(3, &self.name);
+            a.put_str(NFTA_CHAIN_TABLE, table)
+                .put_str(NFTA_CHAIN_NAME, &self.name);
         });
     }
 }
