@@ -52,6 +52,7 @@ pub(crate) mod runs;
 mod slot;
 pub(crate) mod slots;
 pub(crate) mod suspension;
+mod task_condition;
 #[cfg(test)]
 mod tests;
 

@@ -9,8 +9,9 @@
 //! its successor starts afterwards. If its node is down and has its data, the task is left alone
 //! until the node returns.
 
-use model::{Node, SnapshotStage, Task, TaskState};
+use model::{SnapshotStage, Task, TaskState};
 use spec::Timestamp;
+use store::View;
 
 use super::draft::Draft;
 use super::overtime::is_in_background;
@@ -18,29 +19,17 @@ use super::proof::{self, FailureResponse};
 use super::releases;
 use super::rules::Rules;
 use super::slots::{
-    NodeCondition, SlotTasks, condition_and_node, has_ended, is_runnable, may_live, node_condition,
-    node_name, serves,
+    NodeCondition, SlotTasks, has_ended, may_live, node_condition, node_name, serves,
 };
+use super::task_condition::{TaskCondition, is_active, must_change_node, task_condition};
 use crate::moves;
 use crate::restart::{self, RestartDecision};
 use crate::{data, pod, shutdown};
 
-/// Why tasks of a node that is leaving the cluster stop.
+/// The reason for stopping the tasks of a node that is leaving the cluster.
 pub(super) const NODE_LEAVES: &str = "is leaving the cluster";
-/// Why a task was moved to spread its service evenly.
+/// The reason for moving a task to spread its service evenly.
 pub(super) const REBALANCED: &str = "rebalanced";
-
-/// What a task has come to, its node considered.
-enum TaskCondition {
-    /// It ran, or will.
-    Active,
-    /// The task has ended.
-    Ended,
-    /// Nothing is known of it.
-    Lost,
-    /// Its node is not for it any more: why.
-    MustMove(String),
-}
 
 /// Takes the next step for the tasks of a slot, oldest first. Returns whether there was one.
 pub(super) fn reconcile_slot<'a>(
@@ -52,9 +41,11 @@ pub(super) fn reconcile_slot<'a>(
     for task in &current.surplus {
         draft.take_out(task, None, TaskState::Shutdown, "replaced by a newer task");
     }
+
     if stop_at_once(draft, &current) {
         return true;
     }
+
     let changed = match (current.older, current.newest) {
         (_, None) => false,
         (_, Some(task)) if rules.retries(task) => {
@@ -80,7 +71,8 @@ pub(super) fn reconcile_slot<'a>(
     changed || !current.surplus.is_empty()
 }
 
-/// Replaces a task that has failed, without a delay and without its count of attempts.
+/// Replaces a failed task at once, because the operator has repeated the command. The count of
+/// attempts begins again.
 fn retry<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, slot: &[&'a Task], task: &'a Task) {
     let mut next = Task {
         attempt: 0,
@@ -103,13 +95,8 @@ fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool 
         let (reason, drains) = if !has_ended(task)
             && node_condition(draft.view, &task.node_id) == NodeCondition::Leaving
         {
-            (
-                format!(
-                    "node {} {NODE_LEAVES}",
-                    node_name(draft.view, &task.node_id)
-                ),
-                true,
-            )
+            let node = node_name(draft.view, &task.node_id);
+            (format!("node {node} {NODE_LEAVES}"), true)
         } else if let Some(reason) = data::reason_to_stop(draft.view, &draft.service, task) {
             // The only task still gets connections while it drains. On an outdated volume, what
             // they write would be lost.
@@ -121,6 +108,7 @@ fn stop_at_once<'a>(draft: &mut Draft<'a, '_>, current: &SlotTasks<'a>) -> bool 
         } else {
             continue;
         };
+
         if drains {
             draft.take_out(task, None, TaskState::Shutdown, &reason)
         } else {
@@ -143,15 +131,19 @@ pub(super) fn replace<'a>(
 ) {
     let runs = task.is_live() && may_live(draft.view, task);
     let overlaps = rules.may_overlap(task.revision, revision);
+    // The old task runs on while its successor still needs another node, while the successor of a
+    // task without connections is prepared, or while it has transfers. `take_over` stops it later.
     let stays = runs
         && (must_change_node(draft, rules, task, revision)
             || rules.takes_turns(task.revision, revision)
             || (!overlaps && draft.postpone_stop(task, draft.now)));
     let beside = runs && overlaps && (stays || rules.has_room(revision));
+
     let mut next = successor_of(draft, rules, task, revision);
     let desired = initial_state(draft, rules, slot, &next, beside.then_some(task));
     next.set_desired_state(desired);
     draft.add(next);
+
     if !beside && !stays {
         draft.take_out(task, None, TaskState::Shutdown, reason);
     }
@@ -170,12 +162,14 @@ pub(super) fn start_successor<'a>(
         draft.recheck_at(not_before);
         return false;
     }
+
     let policy = rules.restart(task.revision);
     let not_before = match restart::next(&policy, task, draft.now) {
         RestartDecision::Never(_) => return false,
         RestartDecision::Now => None,
         RestartDecision::At(at) => Some(at),
     };
+
     let mut next = successor_of(draft, rules, task, rules.kept(task));
     next.not_before = not_before;
     next.is_restart = true;
@@ -184,6 +178,7 @@ pub(super) fn start_successor<'a>(
     let desired = initial_state(draft, rules, slot, &next, beside);
     next.set_desired_state(desired);
     draft.add(next);
+
     draft.end(task, TaskState::Shutdown, "");
     true
 }
@@ -204,7 +199,8 @@ pub(super) fn release<'a>(
     starts
 }
 
-/// The desired state of a new task: running if it may start at once, otherwise ready.
+/// Returns the desired state of a new task: running if it may start at once, otherwise ready.
+/// `beside` is the task that it replaces start-first.
 pub(super) fn initial_state<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
@@ -216,25 +212,19 @@ pub(super) fn initial_state<'a>(
         draft.recheck_at(not_before);
         return TaskState::Ready;
     }
+
     let view = draft.view;
-    // If their node is lost, both would run when it returns.
-    let shares_volumes = |task: &Task| {
-        task.node_id == next.node_id && !task.writes.is_empty() && !task.status.state().is_final()
-    };
-    let in_the_way = |task: &&Task| {
-        task.id != next.id
-            && beside.is_none_or(|beside| beside.id != task.id)
-            && (may_live(view, task) || shares_volumes(task))
-            && !is_in_background(view, task)
-    };
     if !rules.may_start(next.revision)
         || rules.waits_for_first(next)
-        || slot.iter().any(in_the_way)
+        || slot
+            .iter()
+            .any(|task| blocks_start(view, task, next, beside))
         || !pod::may_start(view, &draft.service, next)
     {
         return TaskState::Ready;
     }
 
+    // The tasks of a release wait for the snapshot of their volumes.
     let is_release = next.revision == draft.service.revision
         || (next.revision != rules.goal && !rules.has_started(next.revision));
     if is_release && draft.service.release.pending.is_some() {
@@ -248,6 +238,19 @@ pub(super) fn initial_state<'a>(
     TaskState::Running
 }
 
+/// Whether `task` has to end before `next`, a task of the same slot, may start.
+fn blocks_start(view: &View, task: &Task, next: &Task, beside: Option<&Task>) -> bool {
+    // If their node is lost, both would run when it returns.
+    let shares_volumes =
+        task.node_id == next.node_id && !task.writes.is_empty() && !has_ended(task);
+
+    task.id != next.id
+        && beside.is_none_or(|beside| beside.id != task.id)
+        && (may_live(view, task) || shares_volumes)
+        && !is_in_background(view, task)
+}
+
+/// Takes the next step for a slot with one current task. Returns whether there was one.
 fn reconcile_one<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
@@ -273,6 +276,7 @@ fn reconcile_one<'a>(
             replace(draft, rules, slot, task, rules.goal, &reason);
             true
         }
+        // The reason to stop the task is gone, for example because the service was scaled up again.
         TaskCondition::Active if task.draining_since.is_some() => {
             draft.take_back(task);
             true
@@ -281,6 +285,8 @@ fn reconcile_one<'a>(
     }
 }
 
+/// Takes the next step for a slot in which `newest` is to replace `older`. Returns whether there
+/// was one.
 fn reconcile_two<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
@@ -288,6 +294,7 @@ fn reconcile_two<'a>(
     older: &'a Task,
     newest: &'a Task,
 ) -> bool {
+    // The older task is not restarted, because it has a successor already.
     if matches!(task_condition(draft, rules, older), TaskCondition::Ended) {
         draft.end(older, TaskState::Shutdown, "");
         return true;
@@ -296,17 +303,23 @@ fn reconcile_two<'a>(
         draft.give_up(older);
         return true;
     }
+
+    // The goal has changed again. A superseded task that serves still takes over, unless the older
+    // one has the wanted revision.
     let superseded = newest.revision != older.revision && newest.revision != rules.goal;
     if superseded && (older.revision == rules.goal || !serves(draft.view, newest)) {
         keep_older(draft, rules, older, newest);
         return true;
     }
+
     let beside = (!stops_first(rules, older, newest)).then_some(older);
     let needs_successor = !can_stay(draft, rules, older, newest);
+    // A failed move is undone only if the older task can stay on its node.
     if !needs_successor && let Some(why) = moves::failure(draft.view, newest, draft.now) {
         draft.take_out(newest, Some(older), TaskState::Shutdown, why);
         return true;
     }
+
     match task_condition(draft, rules, newest) {
         TaskCondition::Ended if needs_successor => {
             start_successor(draft, rules, slot, newest, beside)
@@ -337,17 +350,20 @@ fn reconcile_two<'a>(
     }
 }
 
-/// The newer of two tasks is no longer needed. The older one must serve before the newer one stops.
+/// Stops the newer of two tasks, which is no longer needed. The older one must serve first.
 fn keep_older<'a>(draft: &mut Draft<'a, '_>, rules: &Rules<'a>, older: &'a Task, newest: &'a Task) {
     if older.draining_since.is_some() {
         draft.take_back(older);
         return;
     }
+
+    // Stopping the only task that serves would leave a gap until the older one does.
     let serving = serves(draft.view, older);
     let is_coming = older.is_live() && !serving;
     if is_coming && serves(draft.view, newest) {
         return;
     }
+
     let reason = format!("superseded by revision {}", rules.goal);
     let successor = serving.then_some(older);
     draft.take_out(newest, successor, TaskState::Shutdown, &reason);
@@ -365,15 +381,20 @@ fn take_over<'a>(
         draft.take_back(newest);
         return true;
     }
-    let overlap = rules.may_overlap(older.revision, newest.revision);
+
+    // The reason for the move is gone, and the successor has not started yet.
     if newest.desired_state() < TaskState::Running && can_stay(draft, rules, older, newest) {
         draft.end(newest, TaskState::Shutdown, "the older task stays");
         return true;
     }
+
+    // The old task stays until the new revision is proven, because the update may still fail.
+    let overlap = rules.may_overlap(older.revision, newest.revision);
     let serving = serves(draft.view, newest);
     if rules.awaits_proof(older, newest) && serving && overlap && is_active(draft, rules, older) {
         return false;
     }
+
     if serving
         && overlap
         && let Some(at) = move_lasts_at(draft, rules, older, newest)
@@ -382,34 +403,54 @@ fn take_over<'a>(
         draft.recheck_at(at);
         return true;
     }
+
+    // The old task stops when its successor serves, or earlier if they can't run together.
     let first = stops_first(rules, older, newest);
-    let can_follow = if rules.takes_turns(older.revision, newest.revision) {
-        newest.status.state() >= TaskState::Ready && !newest.is_delayed(draft.now)
-    } else {
-        newest.status.state() >= TaskState::Assigned
-            || !must_change_node(draft, rules, older, newest.revision)
-    };
-    if first && can_follow && draft.postpone_stop(older, newest.meta.created_at) {
+    let makes_way = first && can_follow(draft, rules, older, newest);
+    if makes_way && draft.postpone_stop(older, newest.meta.created_at) {
         return false;
     }
-    if serving || (first && can_follow) {
-        let reason = match newest.revision == older.revision {
-            true if spreads(rules, older, newest) && is_active(draft, rules, older) => {
-                REBALANCED.to_owned()
-            }
-            true => "moved to another node".to_owned(),
-            false => format!("replaced by a task of revision {}", newest.revision),
-        };
+    if serving || makes_way {
+        let reason = replacement_reason(draft, rules, older, newest);
         let successor = serving.then_some(newest);
         draft.take_out(older, successor, TaskState::Shutdown, &reason);
         return true;
     }
+
     if older.draining_since.is_some() {
         // Its successor no longer serves, or has lost its node.
         draft.take_back(older);
         return true;
     }
     release(draft, rules, slot, newest, (!first).then_some(older))
+}
+
+/// Whether the successor has come far enough for the older task to stop first.
+fn can_follow(draft: &Draft<'_, '_>, rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
+    if rules.takes_turns(older.revision, newest.revision) {
+        // The tasks don't conflict, so the older one works on until its successor could start.
+        newest.status.state() >= TaskState::Ready && !newest.is_delayed(draft.now)
+    } else {
+        // A task that has to leave its node stays until its successor has another one.
+        newest.status.state() >= TaskState::Assigned
+            || !must_change_node(draft, rules, older, newest.revision)
+    }
+}
+
+/// Returns the reason that is shown for a task whose successor takes over.
+fn replacement_reason(
+    draft: &Draft<'_, '_>,
+    rules: &Rules<'_>,
+    older: &Task,
+    newest: &Task,
+) -> String {
+    if newest.revision != older.revision {
+        format!("replaced by a task of revision {}", newest.revision)
+    } else if spreads(rules, older, newest) && is_active(draft, rules, older) {
+        REBALANCED.to_owned()
+    } else {
+        "moved to another node".to_owned()
+    }
 }
 
 /// Returns until when a task that moves stays beside its successor, which may yet fail on its node.
@@ -439,22 +480,8 @@ fn stops_first(rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
         || (older.draining_since.is_some() && !rules.has_room(newest.revision))
 }
 
-/// Whether a new task must run on another node than this one, so that they can't conflict.
-fn must_change_node(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revision: u64) -> bool {
-    let (node_condition, node) = node_for(draft, task);
-    match node_condition {
-        NodeCondition::Paused | NodeCondition::Draining | NodeCondition::Leaving => true,
-        NodeCondition::Active => {
-            node.is_some_and(|node| !rules.suits(revision, node))
-                || data::is_displaced(draft.view, &draft.service, task)
-                || (rules.is_in_pod
-                    && pod::reason_to_move(draft.view, &draft.service, task).is_some())
-        }
-        NodeCondition::Down | NodeCondition::Gone => false,
-    }
-}
-
-/// Replaces a task that was lost through no fault of its own.
+/// Replaces a task that has lost its node. The task has not failed, so the restart policy doesn't
+/// apply.
 fn restart_elsewhere<'a>(
     draft: &mut Draft<'a, '_>,
     rules: &Rules<'a>,
@@ -468,8 +495,8 @@ fn restart_elsewhere<'a>(
     draft.add(next);
 }
 
-/// The successor of a task. If the revision is the same, it keeps the restart history and the rest
-/// of the delay.
+/// Returns the successor of a task. If the revision is the same, it keeps the restart history and
+/// the rest of the delay.
 fn successor_of(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revision: u64) -> Task {
     let mut next = Task {
         revision,
@@ -480,8 +507,10 @@ fn successor_of(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task, revision:
     if rules.per_node {
         next.node_id.clone_from(&task.node_id);
     }
+
     if revision == task.revision {
-        (next.attempt, next.window_start) = (task.attempt, task.window_start);
+        next.attempt = task.attempt;
+        next.window_start = task.window_start;
         if task.is_delayed(draft.now) {
             next.not_before = task.not_before;
             next.delay_ms = task.delay_ms;
@@ -506,80 +535,10 @@ fn can_stay(draft: &Draft<'_, '_>, rules: &Rules<'_>, older: &Task, newest: &Tas
         && is_active(draft, rules, older)
 }
 
-/// Whether a move is worth finishing only to spread the service.
+/// Whether a move should be finished because it spreads the service over the nodes.
 fn spreads(rules: &Rules<'_>, older: &Task, newest: &Task) -> bool {
     let leaves_node = newest.is_wanted()
         && newest.status.state() != TaskState::Pending
         && newest.node_id != older.node_id;
     rules.rebalances() || (rules.is_on_one_node && leaves_node)
-}
-
-fn is_active(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> bool {
-    matches!(task_condition(draft, rules, task), TaskCondition::Active)
-}
-
-fn task_condition(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> TaskCondition {
-    if task.status.state() == TaskState::Orphaned {
-        return TaskCondition::Lost;
-    }
-    if !has_ended(task) {
-        return condition_on_node(draft, rules, task);
-    }
-
-    // Others mount the volumes of its container, so it runs again where they can run.
-    let lends_volumes =
-        rules.is_owner && !rules.is_job && task.status.state() == TaskState::Complete;
-    match lends_volumes.then(|| condition_on_node(draft, rules, task)) {
-        Some(TaskCondition::Active) | None => TaskCondition::Ended,
-        Some(condition) => condition,
-    }
-}
-
-/// Says whether a task can stay on its node.
-fn condition_on_node(draft: &Draft<'_, '_>, rules: &Rules<'_>, task: &Task) -> TaskCondition {
-    let view = draft.view;
-    debug_assert!(is_runnable(task), "only those are asked about");
-    let (node_condition, node) = node_for(draft, task);
-    match node_condition {
-        NodeCondition::Down
-            if may_live(view, task) || data::is_stranded(view, &draft.service, task) =>
-        {
-            TaskCondition::Active
-        }
-        NodeCondition::Down | NodeCondition::Gone => TaskCondition::Lost,
-        _ if data::is_displaced(view, &draft.service, task) => {
-            TaskCondition::MustMove("its slot was moved to another node".to_owned())
-        }
-        _ if node.is_some_and(|node| node.status.shutdown.is_some()) => {
-            TaskCondition::MustMove(shutdown::reason(view, &task.node_id))
-        }
-        NodeCondition::Draining | NodeCondition::Leaving => {
-            let node = node_name(view, &task.node_id);
-            TaskCondition::MustMove(format!("node {node} is drained"))
-        }
-        NodeCondition::Active | NodeCondition::Paused => match node {
-            Some(node) if !rules.suits(task.revision, node) => {
-                let node = node_name(view, &task.node_id);
-                TaskCondition::MustMove(format!("node {node} no longer satisfies the constraints"))
-            }
-            _ if rules.is_in_pod
-                && let Some(reason) = pod::reason_to_move(view, &draft.service, task) =>
-            {
-                TaskCondition::MustMove(reason)
-            }
-            _ => TaskCondition::Active,
-        },
-    }
-}
-
-/// The node of a task, and what it is to that task.
-fn node_for<'a>(draft: &Draft<'a, '_>, task: &Task) -> (NodeCondition, Option<&'a Node>) {
-    match condition_and_node(draft.view, &task.node_id) {
-        (NodeCondition::Draining, node)
-            if data::ignores_drain(draft.view, &draft.service, task) =>
-        {
-            (NodeCondition::Active, node)
-        }
-        other => other,
-    }
 }
