@@ -314,13 +314,13 @@ fn write_blob(
     upper: &Upper,
     parent: Option<&Digest>,
     options: &LayerOptions,
-    afterwards: UpperCleanup,
+    cleanup: UpperCleanup,
 ) -> StoreResult<(Layer, u64)> {
     let path = staging.path().join(BLOB);
     let mut gzip = File::create_new(&path)
         .and_then(GzipWriter::new)
         .map_err(StoreError::io("create", &path))?;
-    let totals = upper.write_archive(&mut gzip, options.latest_time, afterwards)?;
+    let totals = upper.write_archive(&mut gzip, options.latest_time, cleanup)?;
     let compressed = gzip.finish().map_err(StoreError::io("write", &path))?;
     let layer = Layer {
         chain_id: chain_id(parent, &compressed.diff_id),

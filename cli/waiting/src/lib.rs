@@ -6,10 +6,10 @@ mod assessment;
 mod changes;
 mod plain;
 mod progress;
-mod standing;
 mod stops;
 mod target;
 mod tree;
+mod wait_state;
 
 use std::io::{IsTerminal, stderr};
 use std::time::Duration;
@@ -27,11 +27,11 @@ use assessment::{Assessment, Phase, assess};
 pub use changes::ChangeWatcher;
 use plain::PlainOutput;
 use progress::Progress;
-pub use standing::OwnDeployment;
-use standing::WaitState;
 use stops::StopTracker;
 use target::Snapshot;
 pub use target::Target;
+pub use wait_state::OwnDeployment;
+use wait_state::WaitState;
 
 /// The minimum time between two checks.
 const MIN_INTERVAL: Duration = Duration::from_millis(60);
@@ -134,13 +134,13 @@ pub fn wait_for(
                 }
                 Ok(Some(Snapshot {
                     progress,
-                    standing,
+                    wait_state,
                     tasks,
                 })) => {
                     view.stops.note(tasks);
                     silent_since = None;
                     // The services are then those of another deployment.
-                    let is_other = match standing {
+                    let is_other = match wait_state {
                         WaitState::Ended(WaitOutcome::Replaced(_)) => true,
                         WaitState::Ended(WaitOutcome::RolledBack(_)) => !view.live,
                         _ => false,
@@ -156,7 +156,8 @@ pub fn wait_for(
                         Phase::Unproven => longest = longest.min(progress.unproven()),
                         _ => longest = RECORD_INTERVAL,
                     }
-                    if let Some(ended) = end(standing, &assessment).filter(|_| !target.is_removal())
+                    if let Some(ended) =
+                        end(wait_state, &assessment).filter(|_| !target.is_removal())
                     {
                         view.end();
                         return Ok(ended);
@@ -202,8 +203,8 @@ pub fn wait_for(
 }
 
 /// The outcome, if it is known. A record decides it; the services only add details to a failure.
-fn end(standing: WaitState, assessment: &Assessment) -> Option<WaitOutcome> {
-    match (standing, live_end(assessment)) {
+fn end(wait_state: WaitState, assessment: &Assessment) -> Option<WaitOutcome> {
+    match (wait_state, live_end(assessment)) {
         (WaitState::Live, live) | (WaitState::Pending, live @ Some(WaitOutcome::Held(_))) => live,
         (WaitState::Ended(WaitOutcome::Failed(recorded)), Some(WaitOutcome::Failed(live))) => {
             let is_new = |reason: &String| {

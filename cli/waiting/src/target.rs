@@ -10,7 +10,7 @@ use model::Timestamp;
 use tonic::{Code, Status};
 
 use crate::progress::{Progress, of_service, of_stack};
-use crate::standing::{self, OwnDeployment, WaitState};
+use crate::wait_state::{self, OwnDeployment, WaitState};
 use client::Client;
 
 /// What a command waits for.
@@ -50,7 +50,7 @@ pub enum Target {
 /// One look at a target.
 pub(crate) struct Snapshot {
     pub(crate) progress: Progress,
-    pub(crate) standing: WaitState,
+    pub(crate) wait_state: WaitState,
     pub(crate) tasks: Vec<TaskView>,
 }
 
@@ -72,7 +72,7 @@ impl Target {
     }
 
     async fn snapshot(&self, client: &Client) -> Result<Option<Snapshot>, Status> {
-        let (progress, standing, tasks) = match self {
+        let (progress, wait_state, tasks) = match self {
             Target::Stack {
                 name,
                 deployment,
@@ -83,8 +83,8 @@ impl Target {
                     return Ok(None);
                 }
                 keep_own_services(&mut view, deployment);
-                let standing = standing::of_deployment(&view, deployment);
-                (of_stack(&view, &tasks, Some(changed)), standing, tasks)
+                let wait_state = wait_state::of_deployment(&view, deployment);
+                (of_stack(&view, &tasks, Some(changed)), wait_state, tasks)
             }
             Target::StackRemoval(name) => {
                 let (view, tasks) = stack(client, name).await?;
@@ -108,13 +108,13 @@ impl Target {
                 let Some(service) = &view.service else {
                     return Ok(None);
                 };
-                let standing = standing::of_service(service, *generation);
-                (of_service(&view, &tasks, *before), standing, tasks)
+                let wait_state = wait_state::of_service(service, *generation);
+                (of_service(&view, &tasks, *before), wait_state, tasks)
             }
         };
         Ok(Some(Snapshot {
             progress,
-            standing,
+            wait_state,
             tasks,
         }))
     }
@@ -133,7 +133,7 @@ impl fmt::Display for Target {
 
 /// Leaves out the services that a deployment neither lists nor removes.
 fn keep_own_services(view: &mut StackView, own: &OwnDeployment) {
-    let listed: BTreeSet<String> = standing::record(view, own)
+    let listed: BTreeSet<String> = wait_state::record(view, own)
         .iter()
         .flat_map(|record| &record.spec.services)
         .map(|spec| spec.name.clone())

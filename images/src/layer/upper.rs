@@ -115,14 +115,14 @@ impl Upper {
         &self,
         out: impl Write,
         latest_time: Option<i64>,
-        afterwards: UpperCleanup,
+        cleanup: UpperCleanup,
     ) -> StoreResult<Totals> {
         let mut writer = LayerWriter {
             upper: self,
             tar: TarWriter::new(out),
             links: HardLinks::default(),
             latest_time: latest_time.unwrap_or(i64::MAX),
-            in_place: afterwards == UpperCleanup::Unpacked,
+            in_place: cleanup == UpperCleanup::Unpacked,
             totals: Totals::default(),
         };
         self.walk(&mut |found| writer.visit(found))?;

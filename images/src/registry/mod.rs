@@ -82,7 +82,7 @@ pub(crate) struct BlobStream<'a> {
     response: Response,
     context: ErrorContext,
     host: String,
-    pace: transport::TransferProgress,
+    progress: transport::TransferProgress,
     /// The response starts at the first byte, although an offset was requested.
     pub(crate) from_start: bool,
 }
@@ -313,7 +313,7 @@ impl Client {
             response,
             context,
             host,
-            pace: transport::TransferProgress::default(),
+            progress: transport::TransferProgress::default(),
             from_start: content == RangeResponse::Complete,
         })
     }
@@ -413,7 +413,7 @@ impl BlobStream<'_> {
         let chunk = self
             .client
             .transport
-            .chunk(&mut self.response, &mut self.pace)
+            .chunk(&mut self.response, &mut self.progress)
             .await;
         chunk.map_err(|error| failure::from_transport_error(error, &self.host, &self.context))
     }

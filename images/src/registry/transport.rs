@@ -187,18 +187,18 @@ impl Transport {
     pub(super) async fn chunk(
         &self,
         response: &mut Response,
-        pace: &mut TransferProgress,
+        progress: &mut TransferProgress,
     ) -> Result<Option<Bytes>, TransportError> {
         let begun = Instant::now();
-        let left = self.stall_timeout.saturating_sub(pace.waited);
+        let left = self.stall_timeout.saturating_sub(progress.waited);
         let chunk = match tokio::time::timeout(left, response.chunk()).await {
             Ok(result) => result.map_err(TransportError::Broken)?,
             Err(_) => return Err(TransportError::Stalled(self.stall_timeout)),
         };
-        pace.waited += begun.elapsed();
-        pace.received += chunk.as_ref().map_or(0, Bytes::len);
-        if pace.received >= MIN_PROGRESS {
-            *pace = TransferProgress::default();
+        progress.waited += begun.elapsed();
+        progress.received += chunk.as_ref().map_or(0, Bytes::len);
+        if progress.received >= MIN_PROGRESS {
+            *progress = TransferProgress::default();
         }
         Ok(chunk)
     }
@@ -216,8 +216,8 @@ impl Transport {
             return Err(TransportError::TooLarge(limit));
         }
         let mut bytes = Vec::new();
-        let mut pace = TransferProgress::default();
-        while let Some(chunk) = self.chunk(&mut response, &mut pace).await? {
+        let mut progress = TransferProgress::default();
+        while let Some(chunk) = self.chunk(&mut response, &mut progress).await? {
             if (bytes.len() + chunk.len()) as u64 > limit {
                 return Err(TransportError::TooLarge(limit));
             }

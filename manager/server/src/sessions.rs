@@ -31,7 +31,7 @@ pub(crate) struct Sessions {
     /// Locks of the names and addresses that are being given to nodes.
     reservations: BTreeMap<String, Arc<tokio::sync::Mutex<()>>>,
     drawn: u64,
-    laggards: LaggingNodes,
+    lagging_nodes: LaggingNodes,
 }
 
 struct Session {
@@ -232,7 +232,7 @@ impl Sessions {
     pub(crate) fn end(&mut self) {
         self.nodes.clear();
         self.refused.clear();
-        self.laggards = LaggingNodes::default();
+        self.lagging_nodes = LaggingNodes::default();
     }
 
     /// Takes out the nodes that were silent too long.
@@ -311,8 +311,8 @@ impl Sessions {
             .collect()
     }
 
-    pub(crate) fn laggards(&mut self) -> &mut LaggingNodes {
-        &mut self.laggards
+    pub(crate) fn lagging_nodes(&mut self) -> &mut LaggingNodes {
+        &mut self.lagging_nodes
     }
 
     /// The reported problems, with the ID of each node.

@@ -265,19 +265,19 @@ pub(crate) fn share_data(one: &Path, other: &Path) -> bool {
 }
 
 /// Splits items into the groups that are tied together, directly or through others.
-pub(crate) fn groups<T>(items: &[T], ties: impl Fn(&T) -> SharedResources) -> Vec<Vec<&T>> {
+pub(crate) fn groups<T>(items: &[T], resources_of: impl Fn(&T) -> SharedResources) -> Vec<Vec<&T>> {
     struct Member<'a, T> {
         item: &'a T,
-        ties: SharedResources,
+        resources: SharedResources,
     }
     let mut groups: Vec<Vec<Member<'_, T>>> = Vec::new();
     for item in items {
-        let ties = ties(item);
+        let resources = resources_of(item);
         let tied = groups.extract_if(.., |group| {
-            group.iter().any(|member| member.ties.meet(&ties))
+            group.iter().any(|member| member.resources.meet(&resources))
         });
         let mut merged: Vec<_> = tied.flatten().collect();
-        merged.push(Member { item, ties });
+        merged.push(Member { item, resources });
         groups.push(merged);
     }
     groups

@@ -239,7 +239,7 @@ impl<'a> RollbackSnapshot<'a> {
 /// before releases expire. `lacks_room` says that the disk can't take another one.
 pub fn expired<'a>(
     snapshots: impl Iterator<Item = (&'a str, Option<Timestamp>)>,
-    way_back: Option<RollbackSnapshot<'_>>,
+    rollback_snapshot: Option<RollbackSnapshot<'_>>,
     lacks_room: bool,
     now: Timestamp,
 ) -> Vec<&'a str> {
@@ -252,8 +252,8 @@ pub fn expired<'a>(
     let mut expired = Vec::new();
     for (name, taken_at) in snapshots {
         let is_recent = taken_at.is_some_and(|taken_at| now < taken_at + MAX_AGE);
-        match way_back.filter(|way_back| way_back.name == name) {
-            Some(way_back) if way_back.is_needed || is_recent => {}
+        match rollback_snapshot.filter(|rollback_snapshot| rollback_snapshot.name == name) {
+            Some(rollback_snapshot) if rollback_snapshot.is_needed || is_recent => {}
             None if is_recent && places > 0 => places -= 1,
             _ => expired.push(name),
         }

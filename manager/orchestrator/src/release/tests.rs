@@ -90,13 +90,13 @@ fn snapshots_expire_by_number_age_and_room() {
         (Some(false), false, 10, "3 2 1"),
         (Some(true), true, 99, "4 3 2"),
     ] {
-        let way_back = first_is_needed.map(|is_needed| RollbackSnapshot {
+        let rollback_snapshot = first_is_needed.map(|is_needed| RollbackSnapshot {
             name: &names[0].0,
             is_needed,
         });
         let automatic = names.iter().map(|(name, at)| (&**name, Some(*at)));
         let all = automatic.chain([("mine", Some(day(0)))]);
-        let found = expired(all, way_back, lacks_room, day(today));
+        let found = expired(all, rollback_snapshot, lacks_room, day(today));
         assert_eq!(found.join(" ").replace(BEFORE_RELEASE, ""), expected);
     }
 }

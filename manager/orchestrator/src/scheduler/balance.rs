@@ -7,10 +7,10 @@ use model::{Node, Revision};
 use spec::Timestamp;
 use store::View;
 
-use super::chooser::{NodeSelector, is_last_resort};
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, leaves_room, passes};
 use super::group::Group;
 use super::node_set::{NodeInfo, NodeSet};
+use super::selector::{NodeSelector, is_last_resort};
 use super::{Scheduler, room};
 use crate::data::{self, Location, Locator};
 

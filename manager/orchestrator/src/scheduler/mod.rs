@@ -1,19 +1,19 @@
 //! Decides which node runs a task, or explains why none can.
 //!
 //! A [`Scheduler`] tracks what every node runs. It is built from a view and updated by events.
-//! Nodes pass filters (`filter`), and the best of the rest is chosen (`chooser`). Tasks of one
+//! Nodes pass filters (`filter`), and the best of the rest is chosen (`selector`). Tasks of one
 //! revision are placed together, so that what they have in common is computed once.
 //!
 //! Tasks with volumes or bind mounts, and those of a pod, are placed one after another, by
 //! [`Scheduler::place_pending`] (`with_data`), because each decides for those that follow.
 
 mod balance;
-mod chooser;
 mod filter;
 mod fit;
 mod group;
 mod node_set;
 mod room;
+mod selector;
 #[cfg(test)]
 mod tests;
 mod with_data;
@@ -32,12 +32,12 @@ use crate::allocator;
 use crate::data;
 use crate::volumes;
 pub(crate) use balance::crowded_node;
-use chooser::NodeSelector;
 pub(crate) use filter::shortage;
 use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 pub(crate) use fit::fits;
 use group::Group;
 use node_set::NodeSet;
+use selector::NodeSelector;
 use with_data::{DataPlacement, depends_on_others};
 
 /// How long a pending task keeps its message before it is updated.
@@ -287,13 +287,13 @@ impl Scheduler {
             .collect();
 
         if decisions.iter().any(Option::is_none) {
-            let mut chooser = NodeSelector::new(&self.node_set, group, &|_| true, &replaced, now);
+            let mut selector = NodeSelector::new(&self.node_set, group, &|_| true, &replaced, now);
             let mut reason: Option<Arc<str>> = None;
             for (pending, decision) in pending_tasks.iter().zip(&mut decisions) {
                 if decision.is_some() {
                     continue;
                 }
-                *decision = Some(match chooser.next(&self.node_set, group) {
+                *decision = Some(match selector.next(&self.node_set, group) {
                     Some(place) => self.assign(group, pending, place),
                     None => Decision::Wait(
                         reason

@@ -9,9 +9,9 @@ use model::{DataClaim, Node, Service, Task, TaskState};
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
-use super::chooser::NodeSelector;
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 use super::group::Group;
+use super::selector::NodeSelector;
 use super::{Decision, PendingTask, Scheduler, room, unallocated};
 use crate::data::{self, Locator};
 use crate::pod::{self, Home};

@@ -95,16 +95,16 @@ pub fn apply_spec(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> AppliedSpec {
-    let occasion = ReleaseContext {
+    let context = ReleaseContext {
         application: &releases::application(view, known.map_or(stack_id, |known| &known.stack_id)),
         is_rollback: false,
     };
-    apply_spec_on(occasion, view, known, spec, stack_id, now, ids)
+    apply_spec_on(context, view, known, spec, stack_id, now, ids)
 }
 
 /// Works like [`apply_spec`], for a service that is deployed together with others.
 pub(crate) fn apply_spec_on(
-    occasion: ReleaseContext<'_>,
+    context: ReleaseContext<'_>,
     view: &View,
     known: Option<&Service>,
     spec: ServiceSpec,
@@ -113,8 +113,7 @@ pub(crate) fn apply_spec_on(
     ids: Ids<'_>,
 ) -> AppliedSpec {
     let spec = allocator::attach_ingress(view, spec);
-    let begin_release =
-        |service: &mut Service| releases::begin(view, known, service, occasion, now);
+    let begin_release = |service: &mut Service| releases::begin(view, known, service, context, now);
     match known {
         None => create(spec, stack_id, ids, begin_release),
         Some(known) => update(view, known, spec, stack_id, now, begin_release),

@@ -33,11 +33,11 @@ pub(super) fn begin(
     view: &View,
     known: Option<&Service>,
     service: &mut Service,
-    occasion: ReleaseContext<'_>,
+    context: ReleaseContext<'_>,
     now: Timestamp,
 ) {
-    if occasion.is_rollback {
-        note_rollback(service, occasion.application);
+    if context.is_rollback {
+        note_rollback(service, context.application);
         return;
     }
     let stack = view.stacks().get(&service.stack_id);
@@ -54,7 +54,7 @@ pub(super) fn begin(
         changes_image,
         starts: true,
     };
-    let writers = volumes::writers_to_snapshot(view, &service.spec, effect, occasion.application);
+    let writers = volumes::writers_to_snapshot(view, &service.spec, effect, context.application);
 
     service.release = model::ServiceRelease {
         pending: (!writers.is_empty()).then(|| PendingSnapshot {

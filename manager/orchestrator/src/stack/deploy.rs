@@ -487,12 +487,12 @@ fn deploy_service(
     }
 
     let application: Vec<&ServiceSpec> = stack.services.iter().collect();
-    let occasion = ReleaseContext {
+    let context = ReleaseContext {
         application: &application,
         is_rollback: matches!(origin, Origin::Kept { .. }),
     };
     let mut specified = service::apply_spec_on(
-        occasion,
+        context,
         ahead,
         known.map(|known| &**known),
         spec,
@@ -500,7 +500,7 @@ fn deploy_service(
         draft.now,
         &mut *draft.ids,
     );
-    if occasion.is_rollback {
+    if context.is_rollback {
         specified.skip_canaries();
     }
     specified.set_stop_timeout(stack.stop_timeout_ms);
@@ -553,11 +553,11 @@ fn deploy_service(
     let effect = Effect {
         changes_image: known
             .is_none_or(|known| known.spec.task.container.image != requested.task.container.image),
-        starts: specified.replaces_tasks && !occasion.is_rollback,
+        starts: specified.replaces_tasks && !context.is_rollback,
     };
     draft.may_change_data |= needs_snapshot(requested, effect, &application);
 
-    if is_skipped(&specified.service) && occasion.is_rollback {
+    if is_skipped(&specified.service) && context.is_rollback {
         specified.details.push("is not run again".to_owned());
     }
 

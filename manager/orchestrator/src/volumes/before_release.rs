@@ -76,7 +76,9 @@ fn obstacle(view: &View, writer: &ServiceSpec) -> Option<NoSnapshot> {
 /// Whether the disk of a volume has no room for a snapshot, and no earlier one would expire.
 fn is_full(view: &View, volume: &Volume) -> bool {
     volume.on(&volume.node_id).is_some_and(|holding| {
-        let needed = || way_back(view, volume).filter(|way_back| way_back.is_needed);
+        let needed = || {
+            rollback_snapshot(view, volume).filter(|rollback_snapshot| rollback_snapshot.is_needed)
+        };
         holding.lacks_room && expired(holding, needed(), Timestamp::MAX).is_empty()
     })
 }
@@ -422,7 +424,7 @@ fn next_removal(view: &View, now: Timestamp, timers: &mut Plan) -> Option<Volume
                 })
         };
         for holding in volume.holdings.iter().filter(|on| is_up(view, &on.node_id)) {
-            let names = expired(holding, way_back(view, volume), now);
+            let names = expired(holding, rollback_snapshot(view, volume), now);
             if let Some(name) = names.into_iter().find(is_free) {
                 return Some(new_operation(
                     RemoveSnapshot,
@@ -439,16 +441,16 @@ fn next_removal(view: &View, now: Timestamp, timers: &mut Plan) -> Option<Volume
 
 fn expired<'a>(
     holding: &'a LocalCopies,
-    way_back: Option<RollbackSnapshot<'_>>,
+    rollback_snapshot: Option<RollbackSnapshot<'_>>,
     now: Timestamp,
 ) -> Vec<&'a str> {
     let snapshots = holding.snapshots.iter();
     let snapshots = snapshots.map(|snapshot| (&*snapshot.name, snapshot.taken_at));
-    release::expired(snapshots, way_back, holding.lacks_room, now)
+    release::expired(snapshots, rollback_snapshot, holding.lacks_room, now)
 }
 
 /// A service that was updated by itself has no deployment that would name its snapshot.
-fn way_back<'a>(view: &'a View, volume: &Volume) -> Option<RollbackSnapshot<'a>> {
+fn rollback_snapshot<'a>(view: &'a View, volume: &Volume) -> Option<RollbackSnapshot<'a>> {
     let of_stack = view.stacks().iter().find_map(|stack| {
         let target = stack::rollback_target(view, stack)?;
         let is_needed = stack::fallback(view, stack).is_some();

@@ -49,13 +49,13 @@ pub async fn plant(
     directory: &Path,
     key: DataKey,
     cluster_id: &str,
-    founder: &BootstrapManager,
+    bootstrap: &BootstrapManager,
     state: State,
 ) -> Result<(), ManagerError> {
     let storage = Storage::open(directory, key).await?;
     let member = Member {
-        node_id: founder.node_id.clone(),
-        address: founder.advertise.clone(),
+        node_id: bootstrap.node_id.clone(),
+        address: bootstrap.advertise.clone(),
     };
     let at = consensus::Position {
         term: state.term(),
@@ -64,7 +64,7 @@ pub async fn plant(
 
     seed_group(
         cluster_id,
-        founder.raft_id,
+        bootstrap.raft_id,
         member,
         storage.log,
         storage.snapshots,
@@ -81,18 +81,18 @@ pub async fn force(
     directory: &Path,
     key: DataKey,
     cluster_id: &str,
-    founder: &BootstrapManager,
+    bootstrap: &BootstrapManager,
 ) -> Result<consensus::ForcedGroup, ManagerError> {
     let storage = Storage::open(directory, key).await?;
     let member = Member {
-        node_id: founder.node_id.clone(),
-        address: founder.advertise.clone(),
+        node_id: bootstrap.node_id.clone(),
+        address: bootstrap.advertise.clone(),
     };
 
     let machine = Replica::default().machine();
     let forced = consensus::force_new_group(
         cluster_id,
-        founder.raft_id,
+        bootstrap.raft_id,
         member,
         storage.log,
         storage.snapshots,
@@ -128,7 +128,7 @@ pub async fn secede(manager: &Manager) -> Result<(), Status> {
 /// again.
 pub async fn settle(
     manager: &Manager,
-    founder: &BootstrapManager,
+    bootstrap: &BootstrapManager,
     description: &NodeDescription,
 ) -> Result<(), Status> {
     manager.settle(std::time::Duration::from_secs(10)).await?;
@@ -137,14 +137,14 @@ pub async fn settle(
             let mut changes = Vec::new();
             for known in view.nodes().iter() {
                 let mut node = model::Node::clone(known);
-                if node.id == founder.node_id {
+                if node.id == bootstrap.node_id {
                     node.spec.role = NodeRole::Manager.into();
                     node.description = description.clone();
                     // A person has chosen this host, whichever was the node before.
                     node.status.hosts = None;
                     node.member = Some(model::ManagerMember {
-                        raft_id: founder.raft_id,
-                        address: founder.advertise.clone(),
+                        raft_id: bootstrap.raft_id,
+                        address: bootstrap.advertise.clone(),
                     });
                 } else {
                     node.spec.role = NodeRole::Worker.into();

@@ -13,7 +13,7 @@ use crate::manager::Manager;
 /// their deadline are ignored.
 pub(crate) fn covered(manager: &Manager, view: &View) -> Acks {
     if view.networks().is_empty() {
-        *manager.sessions().laggards() = Default::default();
+        *manager.sessions().lagging_nodes() = Default::default();
         return Acks::all();
     }
     let looked = manager.dispatcher().looked();
@@ -25,10 +25,10 @@ pub(crate) fn covered(manager: &Manager, view: &View) -> Acks {
     }
     let mut sessions = manager.sessions();
     let now = Instant::now();
-    sessions.laggards().note(&versions, looked, now);
+    sessions.lagging_nodes().note(&versions, looked, now);
     versions.extend(
         sessions
-            .laggards()
+            .lagging_nodes()
             .overdue(now)
             .map(|node| (node.clone(), u64::MAX)),
     );

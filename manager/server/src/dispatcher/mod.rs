@@ -7,7 +7,7 @@
 mod acks;
 mod assignments;
 mod findings;
-mod laggards;
+mod lagging_nodes;
 mod measurements;
 mod notify;
 mod progress;
@@ -30,7 +30,7 @@ use tokio::sync::watch;
 
 pub(crate) use acks::covered;
 use findings::FindingsCache;
-pub(crate) use laggards::{ACK_DEADLINE, LaggingNodes};
+pub(crate) use lagging_nodes::{ACK_DEADLINE, LaggingNodes};
 pub(crate) use measurements::Measurements;
 pub(crate) use notify::{notify_streams, publish_cluster_info, rebuild_topology};
 pub(crate) use requests::RequestCounts;

@@ -288,7 +288,7 @@ fn of_ready_nodes(view: &View, manager: &Manager) -> Vec<OfNode> {
     }
     for node in manager
         .sessions()
-        .laggards()
+        .lagging_nodes()
         .overdue(Instant::now())
         .filter_map(|id| ready(id))
     {

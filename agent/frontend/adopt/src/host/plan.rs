@@ -148,7 +148,9 @@ impl Observed {
 
 impl Survey {
     pub(super) fn plans(&self, stop_first: bool) -> Vec<Plan<Group>> {
-        let mut groups = groups(&self.containers, |container| self.ties(container));
+        let mut groups = groups(&self.containers, |container| {
+            self.shared_resources(container)
+        });
         groups.retain(|group| !group.iter().all(|container| container.inspect.is_task()));
         groups
             .iter()
@@ -156,34 +158,36 @@ impl Survey {
             .collect()
     }
 
-    fn ties(&self, container: &Observed) -> SharedResources {
-        let mut ties = SharedResources::default();
-        ties.objects.insert(Kind::Name.named(container.name()));
-        ties.objects.insert(Kind::Name.named(container.selector()));
+    fn shared_resources(&self, container: &Observed) -> SharedResources {
+        let mut resources = SharedResources::default();
+        resources.objects.insert(Kind::Name.named(container.name()));
+        resources
+            .objects
+            .insert(Kind::Name.named(container.selector()));
         for name in self.needs(container).into_keys() {
-            ties.objects.insert(Kind::Name.named(name));
+            resources.objects.insert(Kind::Name.named(name));
         }
 
         for name in container.inspect.networks().keys() {
             if self.networks.contains_key(name) {
-                ties.objects.insert(Kind::Network.named(name));
+                resources.objects.insert(Kind::Network.named(name));
             }
         }
 
         for mount in container.inspect.lasting_mounts() {
             let volume = mount.name().and_then(|name| self.volumes.get(name));
             if let Some(volume) = volume {
-                ties.objects.insert(Kind::Volume.named(&volume.name));
+                resources.objects.insert(Kind::Volume.named(&volume.name));
             }
             let device = volume
                 .and_then(|volume| volume.options.get("device"))
                 .filter(|device| device.contains('/'));
-            ties.paths.push(MountedPath {
+            resources.paths.push(MountedPath {
                 path: self.real_path(device.map_or(mount.source(), String::as_str)),
                 is_writable: mount.is_writable(),
             });
         }
-        ties
+        resources
     }
 
     fn real_path(&self, path: &str) -> PathBuf {
@@ -236,7 +240,7 @@ impl Survey {
         let mut objects = BTreeSet::new();
         for container in containers {
             group.members.extend(self.member(container, &mut report));
-            objects.extend(self.ties(container).objects);
+            objects.extend(self.shared_resources(container).objects);
             objects.insert(Kind::Container.named(container.name()));
             if let Some(project) = container.inspect.project() {
                 objects.insert(Kind::Project.named(project));

@@ -4,11 +4,11 @@ use spec::own_ports::VXLAN_PORT;
 
 use super::firewalld::{self, Zones};
 use super::limits::Limits;
-use super::needs::{FirewallRequirements, Hook};
 use super::policy::{self, NamedPorts, Statement, Verdict};
+use super::requirements::{FirewallRequirements, Hook};
 use super::rule::UDP;
 use super::survey::{OtherTable, Place, Survey};
-use super::{AcceptRule, Edit, opening, plan};
+use super::{AcceptRule, Edit, accept_rule, plan};
 use crate::nft::table::Table;
 use crate::nft::wire::Family;
 
@@ -22,22 +22,26 @@ pub(super) struct Change {
 }
 
 /// Returns the edits of other programs' chains.
-pub(super) fn edits(survey: &Survey, needs: &FirewallRequirements) -> Vec<Change> {
+pub(super) fn edits(survey: &Survey, requirements: &FirewallRequirements) -> Vec<Change> {
     let mut changes = Vec::new();
     for table in &survey.tables {
         for entry in &table.entries {
-            let mut wanted = opening::wanted(entry.hook, table.family, needs);
+            let mut wanted = accept_rule::wanted(entry.hook, table.family, requirements);
             if table.is_firewalld() {
                 wanted.clear();
             }
-            if wanted.iter().any(|opening| opening.public_port().is_some()) {
+            if wanted
+                .iter()
+                .any(|accept_rule| accept_rule.public_port().is_some())
+            {
                 let named = named_ports(survey, table.name());
                 // Rules written by hand often ask for a new connection, which our untracked VXLAN
                 // packets never are. Our own table takes those only from nodes.
-                let is_exempt = |opening: &AcceptRule| {
-                    !table.is_ufw() && opening.public_port() == Some((UDP, VXLAN_PORT))
+                let is_exempt = |accept_rule: &AcceptRule| {
+                    !table.is_ufw() && accept_rule.public_port() == Some((UDP, VXLAN_PORT))
                 };
-                wanted.retain(|opening| is_exempt(opening) || !opening.is_among(&named));
+                wanted
+                    .retain(|accept_rule| is_exempt(accept_rule) || !accept_rule.is_among(&named));
             }
 
             let edit = plan::edit(&table.rules, &entry.chain, entry.drops, wanted);
@@ -52,7 +56,7 @@ pub(super) fn edits(survey: &Survey, needs: &FirewallRequirements) -> Vec<Change
     changes
 }
 
-/// Returns the openings of a change for which its chain has no rule of its own.
+/// Returns the accept rules of a change for which its chain has no rule of its own.
 pub(super) fn lacking(survey: &Survey, change: &Change) -> Vec<AcceptRule> {
     let mut lacking = change.edit.add.clone();
     for table in survey
@@ -62,7 +66,9 @@ pub(super) fn lacking(survey: &Survey, change: &Change) -> Vec<AcceptRule> {
     {
         for statement in statements(table, &change.chain) {
             if statement.verdict == Verdict::Allow {
-                lacking.retain(|opening| !statement.connections.include(&opening.connections()));
+                lacking.retain(|accept_rule| {
+                    !statement.connections.include(&accept_rule.connections())
+                });
             }
         }
     }
@@ -79,20 +85,20 @@ pub(super) fn zones(survey: &Survey) -> Option<Zones> {
 pub(super) fn limits(
     survey: &Survey,
     zones: Option<&Zones>,
-    needs: &FirewallRequirements,
+    requirements: &FirewallRequirements,
     family: Family,
 ) -> Table {
-    let mut limits = Limits::new(family, needs);
+    let mut limits = Limits::new(family, requirements);
 
     // A firewall that refuses to forward by default has decided already what this host routes.
     let is_decided = survey
         .tables
         .iter()
         .any(|table| table.families().any(|own| own == family) && refuses(table, Hook::Forward));
-    if needs.own_forwarding.contains(&family) && !is_decided {
-        limits.limit_transit(needs.uplink.as_deref());
+    if requirements.own_forwarding.contains(&family) && !is_decided {
+        limits.limit_transit(requirements.uplink.as_deref());
     }
-    if !needs.has_links() || (family == Family::Ip6 && !needs.ipv6) {
+    if !requirements.has_links() || (family == Family::Ip6 && !requirements.ipv6) {
         return limits.table;
     }
 
@@ -192,21 +198,21 @@ mod tests {
             tables: vec![legacy::table(Family::Ip, "iptables", &listing)],
             ..Survey::default()
         };
-        let needs = FirewallRequirements {
+        let requirements = FirewallRequirements {
             endpoints: true,
             ports: [80, 443].into(),
             ..FirewallRequirements::default()
         };
 
-        let edit = &edits(&survey, &needs)[0].edit;
+        let edit = &edits(&survey, &requirements)[0].edit;
         let ports: Vec<u16> = edit
             .add
             .iter()
-            .filter_map(|opening| Some(opening.public_port()?.1))
+            .filter_map(|accept_rule| Some(accept_rule.public_port()?.1))
             .collect();
         assert_eq!((edit.before, &ports[..]), (Some(2), opened), "{rule}");
 
-        let chains = limits(&survey, None, &needs, Family::Ip).chains;
+        let chains = limits(&survey, None, &requirements, Family::Ip).chains;
         let drops: Vec<String> = chains
             .iter()
             .flat_map(|chain| &chain.rules)

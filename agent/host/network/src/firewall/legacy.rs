@@ -10,8 +10,8 @@ use std::process::Command;
 use ipnet::IpNet;
 use sys::debug_log::Logged;
 
-use super::needs::Hook;
-use super::opening::OURS;
+use super::accept_rule::OURS;
+use super::requirements::Hook;
 use super::rule::{TCP, UDP};
 use super::survey::{Entry, OtherTable, Place, Survey};
 use super::{Condition, Edit, Outcome, Ranges, Rule};
@@ -89,7 +89,7 @@ fn commands(chain: &str, edit: &Edit) -> Vec<Vec<String>> {
     let mut commands: Vec<Vec<String>> = last_first
         .map(|number| words(&["-D", chain, &number.to_string()]))
         .collect();
-    for (index, opening) in edit.add.iter().enumerate() {
+    for (index, accept_rule) in edit.add.iter().enumerate() {
         let mut command: Vec<String> = match edit.before {
             None => words(&["-A", chain]),
             Some(before) => {
@@ -102,7 +102,7 @@ fn commands(chain: &str, edit: &Edit) -> Vec<Vec<String>> {
                 words(&["-I", chain, &place.to_string()])
             }
         };
-        command.extend(opening.arguments());
+        command.extend(accept_rule.arguments());
         commands.push(command);
     }
     commands
@@ -244,7 +244,7 @@ fn outcome(target: &str) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{FirewallRequirements, opening};
+    use super::super::{FirewallRequirements, accept_rule};
     use super::*;
 
     #[test]
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn numbers_follow_what_is_removed() {
-        let needs = FirewallRequirements {
+        let requirements = FirewallRequirements {
             endpoints: true,
             ..FirewallRequirements::default()
         };
@@ -286,7 +286,7 @@ mod tests {
             let edit = Edit {
                 remove: remove.to_vec(),
                 before,
-                add: opening::wanted(Hook::Forward, Family::Ip, &needs),
+                add: accept_rule::wanted(Hook::Forward, Family::Ip, &requirements),
             };
             let commands = commands("FORWARD", &edit);
             let beginnings: Vec<String> = commands

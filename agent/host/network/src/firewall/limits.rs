@@ -15,8 +15,8 @@ use ipnet::{IpNet, IpSubnets, Ipv4Subnets, Ipv6Subnets};
 use spec::own_ports::RESOLVER_PORT;
 
 use super::Ranges;
-use super::needs::FirewallRequirements;
 use super::policy::{NamedPorts, Statement, Verdict};
+use super::requirements::FirewallRequirements;
 use super::rule::{Connections, TCP, UDP};
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
@@ -59,8 +59,8 @@ pub(super) struct Limits {
 
 impl Limits {
     /// Begins an empty table.
-    pub(super) fn new(family: Family, needs: &FirewallRequirements) -> Limits {
-        let mut subnets = needs.subnets.clone();
+    pub(super) fn new(family: Family, requirements: &FirewallRequirements) -> Limits {
+        let mut subnets = requirements.subnets.clone();
         subnets.retain(|subnet| subnet.addr().is_ipv6() == (family == Family::Ip6));
         Limits {
             table: Table {
@@ -69,7 +69,7 @@ impl Limits {
                 sets: Vec::new(),
                 chains: Vec::new(),
             },
-            our_links: [&[OUR_LINKS.to_owned()], needs.bridges.as_slice()].concat(),
+            our_links: [&[OUR_LINKS.to_owned()], requirements.bridges.as_slice()].concat(),
             subnets,
             lists: Vec::new(),
         }

@@ -13,15 +13,15 @@
 //! current systems, is changed over netlink. The tables of `iptables-legacy` and of [`firewalld`]
 //! are changed by their own programs.
 
+mod accept_rule;
 mod changes;
 mod firewalld;
 mod legacy;
 mod limits;
-mod needs;
-mod opening;
 mod plan;
 mod policy;
 mod ranges;
+mod requirements;
 mod rule;
 mod survey;
 
@@ -35,12 +35,12 @@ use crate::nft::Nft;
 use crate::nft::table::{CLUSTER_TABLE, NAME, Table};
 use crate::nft::wire::Family;
 use crate::{names, owner, sysctl, transport};
+pub(crate) use accept_rule::AcceptRule;
 use changes::Change;
 use firewalld::Update;
-use needs::{FirewallRequirements, Hook};
-pub(crate) use opening::AcceptRule;
 pub(crate) use plan::Edit;
 pub(crate) use ranges::Ranges;
+use requirements::{FirewallRequirements, Hook};
 pub(crate) use rule::{Condition, Outcome, Rule};
 use survey::{Place, Survey, cause};
 
@@ -136,19 +136,19 @@ impl Networks {
     }
 
     fn pending(&self) -> Result<Pending> {
-        let needs = self.needs()?;
+        let requirements = self.requirements()?;
         let mut survey = self.nft(Survey::take)?;
         if survey.is_reloading {
             return Ok(Pending::default());
         }
-        if !needs.has_links() && needs.ports.is_empty() {
+        if !requirements.has_links() && requirements.ports.is_empty() {
             survey.unreadable.clear();
         }
 
         let zones = changes::zones(&survey);
         let mut limits = Vec::new();
         for family in [Family::Ip, Family::Ip6] {
-            let table = changes::limits(&survey, zones.as_ref(), &needs, family);
+            let table = changes::limits(&survey, zones.as_ref(), &requirements, family);
             let is_current = if survey.limited.contains(&family) {
                 !table.chains.is_empty() && self.nft(|nft| nft.holds(&table))?
             } else {
@@ -156,15 +156,15 @@ impl Networks {
             };
             limits.extend((!is_current).then_some(table));
         }
-        let edits = changes::edits(&survey, &needs);
+        let edits = changes::edits(&survey, &requirements);
         let firewalld = zones
-            .map(|zones| zones.update(&needs))
+            .map(|zones| zones.update(&requirements))
             .filter(|update| *update != Update::default());
 
         // The rules may be those of another run root, whose containers need them.
         let differs = !edits.is_empty() || !limits.is_empty() || firewalld.is_some();
         if differs
-            && !needs.endpoints
+            && !requirements.endpoints
             && owner::check(&Route::open()?.links()?, &self.state).is_err()
         {
             return Ok(Pending::default());
@@ -188,11 +188,11 @@ impl Networks {
         // Such a chain would have to be changed either for endpoints or for none, depending on
         // whether it has our rules now.
         for endpoints in [true, false] {
-            let needs = FirewallRequirements {
+            let requirements = FirewallRequirements {
                 endpoints,
                 ..FirewallRequirements::default()
             };
-            let changes = changes::edits(&survey, &needs);
+            let changes = changes::edits(&survey, &requirements);
             let forwarding = changes.iter().filter(|change| change.hook == Hook::Forward);
             chains.extend(forwarding.map(Change::chain_in_words));
         }
@@ -207,10 +207,10 @@ impl Networks {
         let endpoints = self.state.endpoints()?;
         let routed = endpoints.iter().filter(|endpoint| endpoint.publishes());
         let addresses: Vec<u32> = routed.map(|endpoint| endpoint.ip.to_bits()).collect();
-        Ok(zones.reload_problem(&self.needs()?, &addresses))
+        Ok(zones.reload_problem(&self.requirements()?, &addresses))
     }
 
-    fn needs(&self) -> Result<FirewallRequirements> {
+    fn requirements(&self) -> Result<FirewallRequirements> {
         let mut route = Route::open()?;
         let transport = transport::is_up(&mut route)?;
         let networks = self.state.networks()?;
@@ -289,8 +289,8 @@ impl Change {
         }
     }
 
-    /// Explains to a person that these openings were refused.
-    fn failure(&self, openings: &[AcceptRule], error: &Error) -> String {
+    /// Explains to a person that these rules were refused.
+    fn failure(&self, accept_rules: &[AcceptRule], error: &Error) -> String {
         let chain = &self.chain;
         let (what, then) = match self.hook {
             Hook::Forward => (
@@ -298,7 +298,7 @@ impl Change {
                 "containers may reach nothing outside, and published ports may not be reached from other hosts".to_owned(),
             ),
             Hook::Input => {
-                let mut closed: Vec<&str> = openings.iter().map(AcceptRule::purpose).collect();
+                let mut closed: Vec<&str> = accept_rules.iter().map(AcceptRule::purpose).collect();
                 closed.dedup();
                 let then = format!("this may be blocked: {}", closed.join("; "));
                 ("packets to this host", then)
@@ -306,11 +306,11 @@ impl Change {
         };
         let remedy = match &self.place {
             Place::Nftables(family, table) => {
-                let rules = openings.iter().map(|opening| {
+                let rules = accept_rules.iter().map(|accept_rule| {
                     format!(
                         "insert rule {} {table} {chain} {}",
                         family.name(),
-                        opening.words()
+                        accept_rule.words()
                     )
                 });
                 let rules: Vec<String> = rules.collect();

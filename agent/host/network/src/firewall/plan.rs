@@ -1,6 +1,6 @@
 //! Decides where our rules belong in another firewall's chain, and what to change. Pure.
 
-use super::opening::OURS;
+use super::accept_rule::OURS;
 use super::policy::DEPTH;
 use super::{AcceptRule, Outcome, Rule};
 
@@ -33,7 +33,7 @@ pub(super) fn edit(
     let stands = ours.len() == add.len()
         && standing
             .map(|rule| rule.note.as_str())
-            .eq(add.iter().map(|opening| &*opening.note));
+            .eq(add.iter().map(|accept_rule| &*accept_rule.note));
     (!stands).then(|| Edit {
         remove: ours,
         before: own.get(place).map(|rule| rule.handle),
@@ -90,7 +90,7 @@ fn before_it_is_logged(own: &[&Rule], place: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::super::opening::wanted;
+    use super::super::accept_rule::wanted;
     use super::super::{FirewallRequirements, Hook};
     use super::*;
     use crate::nft::wire::Family;
@@ -121,11 +121,11 @@ mod tests {
     }
 
     fn needed(endpoints: bool) -> Vec<AcceptRule> {
-        let needs = FirewallRequirements {
+        let requirements = FirewallRequirements {
             endpoints,
             ..FirewallRequirements::default()
         };
-        wanted(Hook::Forward, Family::Ip, &needs)
+        wanted(Hook::Forward, Family::Ip, &requirements)
     }
 
     const FROM: &str = "f: mini: from containers";

@@ -54,7 +54,7 @@ impl Walk<'_> {
     fn follow(&mut self, chain: &str, arriving: &Connections, depth: usize) {
         let mut some_returned = false;
         for rule in self.rules.iter().filter(|rule| rule.chain == chain) {
-            if rule.note.starts_with(super::opening::OURS) {
+            if rule.note.starts_with(super::accept_rule::OURS) {
                 continue;
             }
             let Some(mut connections) = arriving.meeting(&rule.conditions, self.family) else {

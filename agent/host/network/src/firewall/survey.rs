@@ -7,7 +7,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use sys::files::if_there;
 
-use super::needs::Hook;
+use super::requirements::Hook;
 use super::{Outcome, Rule, firewalld, legacy, limits};
 use crate::error::{Error, Result};
 use crate::nft::Nft;

@@ -86,7 +86,7 @@ impl Nft {
         edit: &Edit,
     ) -> Result<()> {
         let mut batch = Batch::about(family, table);
-        for opening in &edit.add {
+        for accept_rule in &edit.add {
             // Each goes behind those before it.
             let flags = match edit.before {
                 None => CREATE | APPEND,
@@ -96,12 +96,12 @@ impl Nft {
                 a.put_str(NFTA_RULE_TABLE, table)
                     .put_str(NFTA_RULE_CHAIN, chain);
                 a.nest(NFTA_RULE_EXPRESSIONS, |list| {
-                    *list = expressions(family, opening)
+                    *list = expressions(family, accept_rule)
                 });
                 if let Some(before) = edit.before {
                     a.put_u64(NFTA_RULE_POSITION, before);
                 }
-                a.put(NFTA_RULE_USERDATA, &comment(&opening.note));
+                a.put(NFTA_RULE_USERDATA, &comment(&accept_rule.note));
             });
         }
         for handle in &edit.remove {
@@ -115,9 +115,9 @@ impl Nft {
     }
 }
 
-fn expressions(family: Family, opening: &AcceptRule) -> Attributes {
+fn expressions(family: Family, accept_rule: &AcceptRule) -> Attributes {
     let mut expressions = Expressions::of(family);
-    for clause in opening.clauses() {
+    for clause in accept_rule.clauses() {
         clause.encode(&mut expressions);
     }
     expressions.list

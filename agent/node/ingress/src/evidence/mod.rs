@@ -134,11 +134,11 @@ impl TaskEvidence {
         &self,
         service: &ServiceEvidence,
         visit: &Visit<'_>,
-        ending: RequestOutcome,
+        outcome: RequestOutcome,
     ) {
         let now = clock::now();
 
-        match ending {
+        match outcome {
             RequestOutcome::Worked(took) => {
                 service.memory.remember(visit, took >= LONG_WAIT, now);
                 if !service.has_worked.load(Relaxed) {

@@ -66,7 +66,7 @@ struct Service {
 #[derive(Debug)]
 pub(crate) struct Permit {
     permits: Arc<Permits>,
-    seat: Mutex<PermitHolder>,
+    holder: Mutex<PermitHolder>,
     pub(crate) activity: Arc<Activity>,
 }
 
@@ -174,7 +174,7 @@ impl Permits {
         }
         Some(Permit {
             permits: self.clone(),
-            seat: Mutex::new(PermitHolder { client, number }),
+            holder: Mutex::new(PermitHolder { client, number }),
             activity,
         })
     }
@@ -267,12 +267,12 @@ impl Permit {
     /// Counts the connection against a visitor, because a trusted proxy uses it for that one.
     pub(crate) fn pass_to(&self, visitor: IpAddr) {
         let client = visitor.into();
-        let mut seat = lock(&self.seat);
-        if seat.client != client {
+        let mut holder = lock(&self.holder);
+        if holder.client != client {
             let connections = &mut lock(&self.permits.open).connections;
-            if let Some(activity) = connections.remove(seat.number) {
+            if let Some(activity) = connections.remove(holder.number) {
                 let number = connections.add(client, activity);
-                *seat = PermitHolder { client, number };
+                *holder = PermitHolder { client, number };
             }
         }
     }
@@ -287,7 +287,7 @@ impl Permit {
     /// Acquires a permit for larger buffers of this connection. It counts against the client's
     /// share like an idle connection.
     pub(crate) fn for_buffer(&self) -> Option<Permit> {
-        let client = lock(&self.seat).client;
+        let client = lock(&self.holder).client;
         self.permits
             .acquire_for(client, self.activity.clone(), self.permits.share)
     }
@@ -306,7 +306,7 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let number = lock(&self.seat).number;
+        let number = lock(&self.holder).number;
         lock(&self.permits.open).connections.remove(number);
     }
 }

@@ -22,7 +22,7 @@ impl Survey {
     pub(super) fn plans(&self, stop_first: bool) -> Vec<Plan<Group>> {
         let mut unused = &self.unused[..];
         let mut plans = Vec::new();
-        for services in groups(&self.services, |service| self.ties(service)) {
+        for services in groups(&self.services, |service| self.shared_resources(service)) {
             let mut planner = Planner {
                 survey: self,
                 report: Report::default(),

@@ -75,33 +75,33 @@ impl Survey {
     }
 
     /// Returns what a service may share with others.
-    pub(super) fn ties(&self, service: &SwarmService) -> SharedResources {
-        let mut ties = SharedResources::default();
-        ties.objects.insert(Kind::Stack.named(service.stack()));
+    pub(super) fn shared_resources(&self, service: &SwarmService) -> SharedResources {
+        let mut resources = SharedResources::default();
+        resources.objects.insert(Kind::Stack.named(service.stack()));
         for attachment in service.spec.networks() {
             let id = attachment.network_id();
             if self.networks.get(id).map(Network::driver) == Some("overlay") {
-                ties.objects.insert(Kind::Network.named(id));
+                resources.objects.insert(Kind::Network.named(id));
             }
         }
         for task in self.tasks(service) {
             let mounts = task.container.mounts().iter();
             for volume in mounts.filter_map(|mount| mount.name()) {
-                ties.objects.insert(Kind::Volume.named(volume));
+                resources.objects.insert(Kind::Volume.named(volume));
             }
         }
         for mount in service.spec.mounts() {
             match mount.device().or(mount.source()) {
                 None | Some("" | "tmpfs") => {}
-                Some(path) if path.contains('/') => ties.paths.push(MountedPath {
+                Some(path) if path.contains('/') => resources.paths.push(MountedPath {
                     path: path.into(),
                     is_writable: !mount.read_only,
                 }),
                 Some(volume) => {
-                    ties.objects.insert(Kind::Volume.named(volume));
+                    resources.objects.insert(Kind::Volume.named(volume));
                 }
             }
         }
-        ties
+        resources
     }
 }

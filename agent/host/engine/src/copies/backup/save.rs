@@ -110,8 +110,8 @@ impl Backups<'_> {
         }
     }
 
-    fn freeze(&self, protected: &[BackupTarget], lent: &mut Option<Capture>) -> Result<FrozenCopy> {
-        let parts = protected.iter().flat_map(BackupTarget::parts);
+    fn freeze(&self, targets: &[BackupTarget], lent: &mut Option<Capture>) -> Result<FrozenCopy> {
+        let parts = targets.iter().flat_map(BackupTarget::parts);
         let volumes: Vec<Volume> = parts.map(|(_, volume)| volume.clone()).collect();
         for volume in &volumes {
             Volumes::new(self.base).refuse_held("back up", &volume.name)?;

@@ -10,10 +10,10 @@ mod command;
 
 use std::collections::BTreeSet;
 
-use super::needs::{FirewallRequirements, Hook};
 use super::policy::{self, NamedPorts, Statement, Verdict};
+use super::requirements::{FirewallRequirements, Hook};
 use super::rule::TCP;
-use super::{Rule, opening};
+use super::{Rule, accept_rule};
 use crate::nft::field::Field;
 use crate::nft::wire::Family;
 pub(super) use command::{carry_out, create_zone, read_record};
@@ -133,12 +133,12 @@ impl Zones {
 
     /// Returns the changes that are needed. Our links stay in their zone without containers, so
     /// that only the very first container waits for `firewall-cmd`.
-    pub(super) fn update(&self, needs: &FirewallRequirements) -> Update {
+    pub(super) fn update(&self, requirements: &FirewallRequirements) -> Update {
         let has_zone = self.added.contains(&Setting::own_zone());
         let mut wanted = Settings::new();
 
-        let mut links: Vec<&str> = needs.bridges.iter().map(String::as_str).collect();
-        if !self.is_own_zone_loaded() && (has_zone || needs.has_links()) {
+        let mut links: Vec<&str> = requirements.bridges.iter().map(String::as_str).collect();
+        if !self.is_own_zone_loaded() && (has_zone || requirements.has_links()) {
             links.push(crate::OUR_LINKS);
         }
         for link in links {
@@ -150,9 +150,9 @@ impl Zones {
             }
         }
 
-        for opening in opening::wanted(Hook::Input, Family::Inet, needs) {
-            if let Some((protocol, port)) = opening.public_port()
-                && !opening.is_among(&self.named)
+        for accept_rule in accept_rule::wanted(Hook::Input, Family::Inet, requirements) {
+            if let Some((protocol, port)) = accept_rule.public_port()
+                && !accept_rule.is_among(&self.named)
             {
                 let refusing = self
                     .targets()
@@ -171,7 +171,7 @@ impl Zones {
         let mut remove = &self.added - &wanted;
         remove.remove(&Setting::own_zone());
         Update {
-            creates_zone: !has_zone && needs.has_links(),
+            creates_zone: !has_zone && requirements.has_links(),
             add: &wanted - &present,
             remove,
         }
@@ -181,7 +181,7 @@ impl Zones {
     /// been loaded yet. Unless this host is a node, only the addresses of endpoints matter.
     pub(super) fn reload_problem(
         &self,
-        needs: &FirewallRequirements,
+        requirements: &FirewallRequirements,
         endpoints: &[u32],
     ) -> Option<String> {
         if self.is_own_zone_loaded() {
@@ -193,7 +193,7 @@ impl Zones {
                 .values
                 .get(&Field::Source)
                 .is_some_and(|sources| {
-                    (needs.transport && target.verdict == Verdict::DenyByDefault)
+                    (requirements.transport && target.verdict == Verdict::DenyByDefault)
                         || (target.verdict != Verdict::Allow
                             && endpoints.iter().any(|address| sources.contains(*address)))
                 })

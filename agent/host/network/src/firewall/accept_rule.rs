@@ -1,12 +1,12 @@
-//! The traffic that other firewalls must accept. Each opening becomes one rule.
+//! The rules by which other firewalls accept our traffic.
 
 use std::borrow::Cow;
 
 use spec::own_ports::{GOSSIP_PORT, IMAGE_PORT, RESOLVER_PORT};
 
 use super::Ranges;
-use super::needs::{FirewallRequirements, Hook};
 use super::policy::NamedPorts;
+use super::requirements::{FirewallRequirements, Hook};
 use super::rule::{Connections, TCP, UDP};
 use crate::names::OUR_LINKS;
 use crate::nft::clause::{Clause, Is};
@@ -39,33 +39,37 @@ enum Link {
 }
 
 /// What a chain has to accept, in this order.
-pub(super) fn wanted(hook: Hook, family: Family, needs: &FirewallRequirements) -> Vec<AcceptRule> {
-    let opening = |note: &'static str, link, port| AcceptRule {
+pub(super) fn wanted(
+    hook: Hook,
+    family: Family,
+    requirements: &FirewallRequirements,
+) -> Vec<AcceptRule> {
+    let accept_rule = |note: &'static str, link, port| AcceptRule {
         note: note.into(),
         link,
         name: OUR_LINKS.into(),
         port,
     };
-    let port = |note, link, protocol, port| opening(note, link, Some((protocol, port)));
+    let port = |note, link, protocol, port| accept_rule(note, link, Some((protocol, port)));
     let mut wanted = Vec::new();
     match hook {
-        Hook::Forward if family == Family::Ip6 && !needs.ipv6 => {}
-        Hook::Forward if needs.endpoints || needs.transport => wanted.extend([
-            opening("mini: from containers", Link::In, None),
-            opening("mini: to containers", Link::Out, None),
+        Hook::Forward if family == Family::Ip6 && !requirements.ipv6 => {}
+        Hook::Forward if requirements.endpoints || requirements.transport => wanted.extend([
+            accept_rule("mini: from containers", Link::In, None),
+            accept_rule("mini: to containers", Link::Out, None),
         ]),
         Hook::Forward => {}
         Hook::Input => {
             // Traffic between nodes and DNS queries use IPv4.
             let by_ipv4 = family != Family::Ip6;
-            if needs.endpoints && by_ipv4 {
+            if requirements.endpoints && by_ipv4 {
                 const NAMES: &str = "mini: names, asked for by containers";
                 wanted.extend([
                     port(NAMES, Link::In, Protocol::Udp, RESOLVER_PORT),
                     port(NAMES, Link::In, Protocol::Tcp, RESOLVER_PORT),
                 ]);
             }
-            if (needs.transport || needs.node) && by_ipv4 {
+            if (requirements.transport || requirements.node) && by_ipv4 {
                 const GOSSIP: &str = "mini: gossip of the nodes";
                 const IMAGES: &str = "mini: images, for other nodes";
                 const NETWORKS: &str = "mini: networks of the cluster";
@@ -79,7 +83,7 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &FirewallRequirements) -
                     port(NETWORKS, Link::In, Protocol::Udp, INNER_PORT),
                 ]);
             }
-            wanted.extend(needs.ports.iter().map(|number| AcceptRule {
+            wanted.extend(requirements.ports.iter().map(|number| AcceptRule {
                 note: format!("mini: published port {number}").into(),
                 link: Link::Any,
                 name: OUR_LINKS.into(),
@@ -88,10 +92,10 @@ pub(super) fn wanted(hook: Hook, family: Family, needs: &FirewallRequirements) -
         }
     }
     let mut by_link = wanted.clone();
-    by_link.retain(|opening| {
-        opening.link != Link::Any && opening.port != Some((Protocol::Udp, INNER_PORT))
+    by_link.retain(|accept_rule| {
+        accept_rule.link != Link::Any && accept_rule.port != Some((Protocol::Udp, INNER_PORT))
     });
-    for bridge in &needs.bridges {
+    for bridge in &requirements.bridges {
         wanted.extend(by_link.iter().map(|usual| AcceptRule {
             note: format!("{} on {bridge}", usual.note).into(),
             name: bridge.clone().into(),
@@ -193,17 +197,17 @@ mod tests {
 
     #[test]
     fn ports_that_this_host_answers_itself_are_opened_by_every_family() {
-        let needs = FirewallRequirements {
+        let requirements = FirewallRequirements {
             ports: [80, 443].into(),
             ..FirewallRequirements::default()
         };
         for family in [Family::Inet, Family::Ip, Family::Ip6] {
-            let wanted = wanted(Hook::Input, family, &needs);
+            let wanted = wanted(Hook::Input, family, &requirements);
             let words: Vec<String> = wanted.iter().map(AcceptRule::words).collect();
             assert_eq!(words, ["tcp dport 80 accept", "tcp dport 443 accept"]);
             assert_eq!(wanted[0].purpose(), "published port 80");
             assert_eq!(wanted[0].public_port(), Some((TCP, 80)));
         }
-        assert_eq!(wanted(Hook::Forward, Family::Ip, &needs), []);
+        assert_eq!(wanted(Hook::Forward, Family::Ip, &requirements), []);
     }
 }

@@ -81,8 +81,8 @@ mod tests {
 
     use super::*;
 
-    /// The standing of deployment 2, in a stack whose services have converged.
-    fn standing(outcome: DeploymentOutcome, newest: u64, is_repeated: bool) -> WaitState {
+    /// The wait state of deployment 2, in a stack whose services have converged.
+    fn wait_state(outcome: DeploymentOutcome, newest: u64, is_repeated: bool) -> WaitState {
         let view = StackView {
             stack: Some(Stack {
                 deployment: newest,
@@ -117,13 +117,13 @@ mod tests {
         ] {
             for newest in [2, 3] {
                 let ended = WaitState::Ended(expected.clone());
-                assert_eq!(standing(outcome, newest, false), ended);
+                assert_eq!(wait_state(outcome, newest, false), ended);
             }
         }
-        assert_eq!(standing(Pending, 2, false), WaitState::Pending);
-        assert_eq!(standing(Pending, 2, true), WaitState::Pending);
-        assert_eq!(standing(Succeeded, 2, true), WaitState::Live);
-        let overtaken = standing(Pending, 3, false);
+        assert_eq!(wait_state(Pending, 2, false), WaitState::Pending);
+        assert_eq!(wait_state(Pending, 2, true), WaitState::Pending);
+        assert_eq!(wait_state(Succeeded, 2, true), WaitState::Live);
+        let overtaken = wait_state(Pending, 3, false);
         assert!(matches!(
             overtaken,
             WaitState::Ended(WaitOutcome::Replaced(_))

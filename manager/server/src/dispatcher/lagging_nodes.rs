@@ -37,16 +37,16 @@ mod tests {
 
     #[test]
     fn a_node_is_overdue_while_it_is_stuck_but_not_while_it_follows() {
-        let mut laggards = LaggingNodes::default();
+        let mut lagging_nodes = LaggingNodes::default();
         let start = Instant::now();
         let mut overdue = |seconds, busy, stuck, newest| {
             let now = start + Duration::from_secs(seconds);
-            laggards.note(
+            lagging_nodes.note(
                 &[("busy".to_owned(), busy), ("stuck".to_owned(), stuck)].into(),
                 newest,
                 now,
             );
-            laggards.overdue(now).cloned().collect::<Vec<_>>()
+            lagging_nodes.overdue(now).cloned().collect::<Vec<_>>()
         };
         assert!(overdue(0, 1, 1, 2).is_empty());
         assert!(overdue(29, 2, 1, 3).is_empty());
