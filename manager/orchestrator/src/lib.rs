@@ -44,28 +44,33 @@
 //! # `minictl stack up`
 //!
 //! ```text
-//! minictl ── compose       files to one StackSpec: merged, variables filled in, checked; warnings
-//! and errors with line and column
-//!    │  ├──── engine       asks the registries for the digest of each image, so that every node runs the same
-//!    │  └──── socket       gate, forward, services, proposer, consensus, store: as above
+//! minictl ── compose          files to one StackSpec: merged, variables filled in, checked;
+//!    │  │                     warnings and errors with line and column
+//!    │  ├──── engine          asks the registries for the digest of each image, so that every
+//!    │  │                     node runs the same
+//!    │  └──── socket          gate, forward, services, proposer, consensus, store: as above
 //!    ▼
-//!  leader ── stack::deploy      one transaction: networks, secrets and configs, services in waves, the deployment itself
-//!    │
-//!    │   ┌──────────────────────────────────────────────────────────────────────────────────────────────┐
-//!    ├──▶│ events ─▶ dirty ─▶ plan ─▶ commit     until there is nothing to plan; again after each event │
-//!    │   └──────────────────────────────────────────────────────────────────────────────────────────────┘
-//!    │     allocator        subnets, addresses, ports             stack      continues a removal
-//!    │     service          slots ▸ rollout ▸ gate ▸ restart      scheduler  a node for each new task, or the reason why none fits
+//!  leader ── stack::deploy    one transaction: networks, secrets and configs, services in waves,
+//!    │                        the deployment itself
+//!    │   ┌───────────────────────────────────┐
+//!    ├──▶│ events ─▶ dirty ─▶ plan ─▶ commit │   until there is nothing to plan;
+//!    │   └───────────────────────────────────┘   again after each event
+//!    │     allocator          subnets, addresses, ports
+//!    │     service            slots ▸ rollout ▸ gate ▸ restart
+//!    │     stack              continues a removal
+//!    │     scheduler          a node for each new task, or the reason why none fits
 //!    ▼
-//!  dispatcher ── fan            each event wakes the streams of the nodes that it concerns
-//!    │  ▲                       a stream sends everything once, then only differences
-//!    │  │ reports               of all nodes together, up to 200 in a transaction; at once if none is on its way
-//!    ▼  │
-//!  worker ── step               desired state × reported state × what the host shows ─▶ one step
+//!  dispatcher ── fan          each event wakes the streams of the nodes that it concerns
+//!    │  ▲                     a stream sends everything once, then only differences
+//!    │  │ reports             of all nodes together, up to 200 in a transaction; at once if none
+//!    ▼  │                     is on its way
+//!  worker ── step             desired state × reported state × what the host shows ─▶ one step
 //!    │
-//!    ├─ prepare                 pull the image, set up networks and secrets, create the container       task: Preparing, Ready
-//!    ├─ start                   only when the managers want it to run: the gate                         task: Starting
-//!    └─ minirun monitor ─ health checks ─ health.json ─ inotify ─ worker                                task: Running
+//!    ├─ prepare               pull the image, set up networks and           task: Preparing, Ready
+//!    │                        secrets, create the container
+//!    ├─ start                 only when the managers want it to run:        task: Starting
+//!    │                        the gate
+//!    └─ minirun monitor ─ health checks ─ health.json ─ inotify ─ worker    task: Running
 //! ```
 //!
 //! - **`stack up` only watches.** It asks for the stack (`GetStack`) whenever a task, a service or
@@ -102,10 +107,11 @@
 //!
 //! ```text
 //! rollout, scale, drain, rebalance:  the new task can receive requests
-//!    ├─ acks          every live node has programmed the version in which this became so
-//!    ├─ draining      Task.draining_since is committed; every stream that tells of the service wakes
-//!    ├─ acks          every live node has programmed that version too: no new connections anywhere
-//!    ├─ Shutdown      is committed; the task's own node waits for its open connections, and then sends the signal
+//!    ├─ acks       every live node has programmed the version in which this became so
+//!    ├─ draining   Task.draining_since is committed; every stream that tells of the service wakes
+//!    ├─ acks       every live node has programmed that version too: no new connections anywhere
+//!    └─ Shutdown   is committed; the task's own node waits for its open connections, and then
+//!                  sends the signal
 //! ```
 //!
 //! Each message to a node has the version of the state that it describes. When the node's kernel is

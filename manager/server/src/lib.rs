@@ -17,18 +17,23 @@
 //! # `minictl node update --label-add disk=ssd node4`
 //!
 //! ```text
-//! minictl ── socket ── minid node2 ── access      who asks, and may they?          a person on
-//! this socket: yes
-//!    same request ID       │
-//!    until answered,       ├────────── forward    does this manager lead?          no: forward to the leader, in the caller's name
-//!    at most 15 s          ▼
-//!                     minid node1 ── access       a manager forwards for a person: yes
-//!                          ├────────── handlers   builds a transaction on the current state (versions, term, request ID)
-//!                          ├────────── proposer   up to 200 waiting transactions become one log entry
-//!                          ├────────── consensus  sends the entry to the others and writes it to disk, until a majority has synced it
-//!                          ├────────── store      every manager applies it, and checks again that its base has not changed
-//!                          ▼
-//!                        reply    the new version, or the reason why not; if another change came first: built again, at most ten times
+//! minictl       repeats the same request ID until it is answered, for at most 15 s
+//!    │ socket
+//!    ▼
+//! minid node2
+//!    ├── access      who asks, and may they? A person on this socket: yes
+//!    ├── forward     does this manager lead? No: forward to the leader, in the caller's name
+//!    ▼
+//! minid node1
+//!    ├── access      a manager forwards for a person: yes
+//!    ├── handlers    builds a transaction on the current state (versions, term, request ID)
+//!    ├── proposer    up to 200 waiting transactions become one log entry
+//!    ├── consensus   sends the entry to the others and writes it to disk, until a majority has
+//!    │               synced it
+//!    ├── store       every manager applies it, and checks again that its base has not changed
+//!    ▼
+//! reply         the new version, or the reason why not; if another change came first, the
+//!               transaction is built again, at most ten times
 //! ```
 //!
 //! - **Access check** (`access`). Only a manager may ask in somebody's name. A manager that is

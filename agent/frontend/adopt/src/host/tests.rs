@@ -1,8 +1,8 @@
 //! `inspect.json` is from dockerd 26.1.5, after these commands:
 //!
 //! ```text
-//! docker run -d --init --name web --entrypoint '' --restart always -e UNSET -p 80 -p
-//! 127.0.0.1:53:53/udp \
+//! docker run -d --init --name web --entrypoint '' --restart always -e UNSET -p 80 \
+//!     -p 127.0.0.1:53:53/udp \
 //!     --network front --network-alias www -v data:/data --mount type=volume,dst=/anonymous/ \
 //!     -v /etc/os-release:/etc/x/release:ro --tmpfs /t app:1 sleep 999
 //! docker network connect back web; docker update --pids-limit 50 web
