@@ -47,7 +47,7 @@ pub(crate) fn check(spec: &RunSpec) -> Result<()> {
         )));
     }
     let own_map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
-    check_host(host::release(), &own_map).map_err(Error::Refused)
+    check_host(host::release(), &own_map)
 }
 
 /// The first option that can't work in a user namespace, and why.
@@ -96,20 +96,20 @@ fn conflict(spec: &RunSpec) -> Option<(&'static str, &'static str)> {
 }
 
 /// `own_map` is the `uid_map` of this process.
-fn check_host(kernel: Option<(u32, u32)>, own_map: &str) -> Result<(), String> {
+fn check_host(kernel: Option<(u32, u32)>, own_map: &str) -> Result<()> {
     if let Some((major, minor)) = kernel.filter(|kernel| *kernel < MIN_KERNEL) {
         let (needed_major, needed_minor) = MIN_KERNEL;
-        return Err(format!(
+        return Err(Error::Refused(format!(
             "--userns auto needs Linux {needed_major}.{needed_minor} or newer for idmapped mounts, and this host has {major}.{minor}; \
              upgrade the kernel, or use --user to run as an ordinary user"
-        ));
+        )));
     }
     if own_map.split_whitespace().eq(["0", "0", "4294967295"]) {
         Ok(())
     } else {
-        Err(
+        Err(Error::Refused(
             "--userns auto needs root of the host; omit it: these containers run in a user namespace already".to_owned(),
-        )
+        ))
     }
 }
 
@@ -295,13 +295,15 @@ mod tests {
     #[test]
     fn old_kernels_and_nested_namespaces_are_refused() {
         let all = "         0          0 4294967295\n";
-        assert_eq!(check_host(Some((5, 19)), all), Ok(()));
-        let old = check_host(Some((5, 15)), all).unwrap_err();
+        check_host(Some((5, 19)), all).unwrap();
+        let old = check_host(Some((5, 15)), all).unwrap_err().to_string();
         assert!(
             old.contains("Linux 5.19") && old.contains("has 5.15"),
             "{old}"
         );
-        let nested = check_host(Some((6, 1)), "0 1000 1\n").unwrap_err();
+        let nested = check_host(Some((6, 1)), "0 1000 1\n")
+            .unwrap_err()
+            .to_string();
         assert!(nested.contains("needs root"), "{nested}");
     }
 }

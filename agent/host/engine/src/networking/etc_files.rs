@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use spec::network::{ExtraHost, NameServer};
 
+use crate::error::{Error, Result};
+
 /// The /etc/hosts of a container with its own network. `own` are its addresses.
 pub(crate) fn hosts(
     extra: &[ExtraHost],
@@ -12,7 +14,7 @@ pub(crate) fn hosts(
     own: &[IpAddr],
     hostname: &str,
     domainname: Option<&str>,
-) -> Result<String, String> {
+) -> Result<String> {
     let mut text = String::from(
         "127.0.0.1\tlocalhost\n\
          ::1\tlocalhost ip6-localhost ip6-loopback\n\
@@ -50,14 +52,14 @@ pub(crate) fn with_addresses(
 }
 
 /// The lines that `--add-host` asks for.
-pub(crate) fn extra_hosts(
-    extra: &[ExtraHost],
-    gateway: Option<Ipv4Addr>,
-) -> Result<String, String> {
+pub(crate) fn extra_hosts(extra: &[ExtraHost], gateway: Option<Ipv4Addr>) -> Result<String> {
     let mut text = String::new();
     for host in extra {
         let address = host.address.or(gateway.map(IpAddr::V4)).ok_or_else(|| {
-            format!("--add-host {}:host-gateway: the container has no network with a gateway; use an IP address", host.name)
+            Error::Invalid(format!(
+                "--add-host {}:host-gateway: the container has no network with a gateway; use an IP address",
+                host.name
+            ))
         })?;
         let _ = writeln!(text, "{address}\t{}", host.name);
     }
@@ -176,6 +178,7 @@ mod tests {
         assert!(
             hosts(&extra, None, &[], "web", None)
                 .unwrap_err()
+                .to_string()
                 .contains("gw:host-gateway")
         );
     }

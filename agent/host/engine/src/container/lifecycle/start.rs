@@ -368,10 +368,8 @@ fn write_files(base: &Base, record: &Record, network: &ContainerNetwork) -> Resu
         return Ok(layout.container(owner));
     }
     let spec = &record.spec;
-    let invalid = Error::Invalid;
     let hosts = if network.on_host {
-        let extra = etc_files::extra_hosts(&spec.container.extra_hosts, Some(Ipv4Addr::LOCALHOST))
-            .map_err(invalid)?;
+        let extra = etc_files::extra_hosts(&spec.container.extra_hosts, Some(Ipv4Addr::LOCALHOST))?;
         fs::read_to_string("/etc/hosts").unwrap_or_default() + &extra
     } else {
         etc_files::hosts(
@@ -380,8 +378,7 @@ fn write_files(base: &Base, record: &Record, network: &ContainerNetwork) -> Resu
             &network.addresses,
             &network.hostname,
             spec.container.domainname.as_deref(),
-        )
-        .map_err(invalid)?
+        )?
     };
     let resolv_conf = resolv_conf(spec, network.on_host, network.resolver);
     let hostname = format!("{}\n", network.hostname);
