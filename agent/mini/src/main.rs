@@ -20,6 +20,15 @@ fn main() -> ExitCode {
         Some("mini-adopt") => adopt::main(),
         Some("mini-ingress") => ingress::command::main(),
         Some("mini-docker-api") => docker_api::command::main(),
-        _ => minid::main(),
+        _ => {
+            return_free_memory_at_once();
+            minid::main()
+        }
     }
+}
+
+/// By default, mimalloc keeps a free page for a while, in case it is needed again. The periodic work
+/// of an idle node comes just often enough to keep all of them.
+fn return_free_memory_at_once() {
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
 }
