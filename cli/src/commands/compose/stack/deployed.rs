@@ -171,6 +171,10 @@ impl Stack {
                 self.name
             )));
         }
+
+        // Right after `up`, the tasks of the old version may still be there.
+        replicas.sort_by_key(|replica| replica.task.revision != service.revision);
+
         Ok(replicas)
     }
 
