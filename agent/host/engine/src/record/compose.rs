@@ -16,7 +16,6 @@ impl Record {
 
 impl Container {
     /// See [`Record::own_label`].
-
     pub fn own_label(&self, label: &str) -> Option<&str> {
         self.record.own_label(label)
     }
