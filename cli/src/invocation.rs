@@ -220,9 +220,9 @@ impl Invocation {
         own_socket(&self.global)
     }
 
-    /// Whether this host's daemon has listed a stack of this name. This needs neither its answer nor
-    /// the right to ask it. Only a manager lists stacks, and the list is empty after a reboot until
-    /// it runs.
+    /// Whether this host's daemon has listed a stack of this name. This needs neither its answer
+    /// nor the right to ask it. Only a manager lists stacks, and the list is empty after a reboot
+    /// until it runs.
     pub(crate) fn lists_stack(&self, name: &str) -> bool {
         let names = self.own_socket().with_file_name(spec::STACK_NAMES);
         !name.is_empty() && names.join(name).exists()

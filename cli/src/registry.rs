@@ -88,7 +88,12 @@ impl RegistryArgs {
         resolve: Resolve,
         invocation: &Invocation,
     ) -> Result<(), Failure> {
+        // Nobody would read a warning. And a node that has an image runs it without a login, so the
+        // authors of a commit have to show that they can pull it.
+        let must_exist = invocation.caller.is_unattended();
+
         let mut lookups: BTreeMap<String, Reference> = BTreeMap::new();
+
         for spec in &mut specs {
             let reference = reference(spec)?;
             if self.with_registry_auth {
@@ -97,10 +102,16 @@ impl RegistryArgs {
 
             let now = running.iter().find(|known| known.name == spec.name);
             let known = now.filter(|known| runs(known, &spec.task.container.image));
+            let image = &spec.task.container.image;
+            let is_unproven = must_exist
+                && !reference.is_in_cluster()
+                && running
+                    .iter()
+                    .all(|known| known.task.container.image != *image);
             match (resolve, known) {
                 (Resolve::Changed, Some(known)) => keep_image(spec, known),
                 (Resolve::Never, _) => {}
-                _ if reference.digest().is_some() => {}
+                _ if reference.digest().is_some() && !is_unproven => {}
                 _ if reference.is_in_cluster() => {
                     if !pin_in_cluster(spec, &reference, invocation)? {
                         let advice = match invocation.endpoint() {
@@ -138,6 +149,7 @@ impl RegistryArgs {
             let image = spec.task.container.image.clone();
             match answers.get(&image) {
                 None => {}
+                Some(Ok(_)) if image.contains('@') => {}
                 Some(Ok((digest, platforms))) => pin(spec, &image, digest, platforms),
                 Some(Err(why)) => {
                     let now = running.iter().find(|known| known.name == spec.name);
@@ -153,6 +165,13 @@ impl RegistryArgs {
                         None if lookups[&image].registry() == "docker.io"
                             && pin_in_cluster(spec, &lookups[&image], invocation)
                                 .unwrap_or(false) => {}
+                        None if must_exist => {
+                            return Err(Failure::new(format!(
+                                "service {}: can't look up image {image}: {why}\nPush it. If it is private, type `minictl follow add` again, and add `--login {}`.",
+                                spec.name,
+                                lookups[&image].registry()
+                            )));
+                        }
                         None if !warned.insert(image.clone()) => {}
                         None => warn(&format!(
                             "can't look up image {image}; nodes may run different versions of it: {why}\n\
@@ -298,7 +317,7 @@ fn pin_in_cluster(
 }
 
 /// What Docker's configuration has for the image's registry.
-fn credentials(
+pub(crate) fn credentials(
     reference: &Reference,
     invocation: &Invocation,
 ) -> Result<Option<RegistryAuth>, Failure> {

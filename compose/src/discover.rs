@@ -1,12 +1,13 @@
 //! Finds the compose files if the command line names none, as Docker Compose does.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use crate::environment::unreadable_file;
 use crate::error::{Error, Fault};
 use crate::file_system::PathKind;
-use crate::location::{Notes, clean};
+use crate::location::{Notes, base, clean};
 use crate::project;
 use crate::request::{Request, Source, is_url};
 
@@ -55,6 +56,35 @@ pub fn discover(mut request: Request) -> Result<Request, Error> {
     Ok(request)
 }
 
+/// Adds the variables that a server holds for an application to a request that has been
+/// [discovered](discover). They count as the last lines of its `.env`, which needn't exist then: so
+/// they override the file of a developer, and the caller's environment overrides them.
+///
+/// # Errors
+/// An env file can't be read.
+pub fn with_stored(
+    mut request: Request,
+    stored: BTreeMap<String, String>,
+) -> Result<Request, Error> {
+    if stored == request.stored {
+        return Ok(request);
+    }
+
+    // The env files are read again, because their values may refer to the stored ones.
+    for name in std::mem::take(&mut request.from_env_files) {
+        request.env.remove(&name);
+    }
+    for (name, value) in &stored {
+        if !request.env.contains_key(name) {
+            request.env.insert(name.clone(), value.clone());
+            request.from_env_files.insert(name.clone());
+        }
+    }
+    request.stored = stored;
+    add_variables(&mut request)?;
+    Ok(request)
+}
+
 /// Reads a source now if it is a pipe, and leaves any other as it is.
 fn open(source: &Source, request: &Request) -> Result<Source, Error> {
     let Source::File(path) = source else {
@@ -87,7 +117,11 @@ fn refuse_url(name: &str, request: &Request) -> Result<(), Error> {
 fn add_variables(request: &mut Request) -> Result<(), Error> {
     let notes = Notes::new(request);
     let found = project::environment(request, &request.directory, &notes);
-    request.env = found.map_err(|fault| fault.into_error(&notes))?.to_map();
+    let all = found.map_err(|fault| fault.into_error(&notes))?.to_map();
+
+    let added = all.keys().filter(|name| !request.env.contains_key(*name));
+    request.from_env_files.extend(added.cloned());
+    request.env = all;
     Ok(())
 }
 
@@ -100,10 +134,7 @@ fn default_files(request: &Request) -> Vec<PathBuf> {
     }
     // If a directory has lost its file, the one above is that of another application.
     let levels = if request.is_unattended { 1 } else { usize::MAX };
-    for directory in project::base(request, &request.directory)
-        .ancestors()
-        .take(levels)
-    {
+    for directory in base(request, &request.directory).ancestors().take(levels) {
         let first = |names: [&str; 4]| {
             let mut paths = names.into_iter().map(|name| directory.join(name));
             // A broken link must fail to load, or the command would act on another project.

@@ -72,7 +72,15 @@ impl Interpolator<'_> {
             return Ok(());
         }
         let path = Path::of(&self.path);
-        let filled = substitute(&scalar.text, &|name| self.environment.get(name))
+        let mut filled = substitute(&scalar.text, &|name| self.environment.get(name));
+        if let Some(stand_in) = self.notes.stand_in
+            && !filled.as_ref().is_ok_and(|filled| filled.unset.is_empty())
+        {
+            let lookup = |name: &str| self.environment.get(name).or(Some(stand_in.to_owned()));
+            filled = substitute(&scalar.text, &lookup);
+        }
+
+        let filled = filled
             .map_err(|error| Fault::new(self.locate(at, &error.fragment), &path, error.message))?;
         for (name, written) in filled.unset {
             self.notes.unset(at, &name);

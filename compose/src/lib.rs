@@ -61,7 +61,7 @@ use std::path::PathBuf;
 
 use model::StackSpec;
 
-pub use discover::discover;
+pub use discover::{discover, with_stored};
 pub use document::Document;
 pub use environment::read_env_files;
 pub use error::{Error, Location, Warning};
@@ -155,11 +155,28 @@ pub fn load_project(request: &Request) -> Result<(Project, Vec<Warning>), Error>
 pub fn project_name(request: &Request) -> Result<String, Error> {
     let notes = Notes::for_host(request);
     let found = match request.stack.as_str() {
-        "" => project::load_all(request, &notes).map(|merged| merged.project_name()),
+        "" => match project::load_all(request, &notes) {
+            Ok(merged) => Ok(merged.project_name()),
+            Err(fault) => name_without_variables(request).ok_or(fault),
+        },
         given => Ok(given.to_owned()),
     };
     let checked = found.and_then(|text| name(&text, "project").map_err(Fault::bare));
     checked.map_err(|fault| fault.into_error(&notes))
+}
+
+/// Returns the name of files that need variables, unless the name depends on them. A server may
+/// have those variables, under that name.
+fn name_without_variables(request: &Request) -> Option<String> {
+    let [one, other] = ["1", "2"].map(|stand_in| {
+        let request = Request {
+            stand_in: Some(stand_in),
+            ..request.clone()
+        };
+        let merged = project::load_all(&request, &Notes::for_host(&request));
+        merged.ok().map(|merged| merged.project_name())
+    });
+    one.filter(|name| other.as_ref() == Some(name))
 }
 
 struct Resolved {

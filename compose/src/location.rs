@@ -9,7 +9,7 @@ use std::rc::Rc;
 use crate::environment::Environment;
 use crate::error::{Fault, Result};
 use crate::file_system::FileSystem;
-use crate::request::{Dialect, Request, Unresolved};
+use crate::request::{Dialect, Request, Source, Unresolved};
 
 /// Identifies one of the files that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,6 +82,12 @@ pub(crate) struct Notes {
     pub(crate) only_outline: bool,
     /// Whether a variable that is not set is an error; see `Request::is_unattended`.
     pub(crate) requires_variables: bool,
+    /// See `Request::stand_in`.
+    pub(crate) stand_in: Option<&'static str>,
+    /// See `Request::stored`.
+    pub(crate) stored: BTreeMap<String, String>,
+    /// The path of the `.env` to which those belong.
+    pub(crate) dot_env: PathBuf,
     /// If only some services are asked for: those, and all that they depend on.
     pub(crate) needed: Option<BTreeSet<String>>,
     /// Whether networks that no service uses are kept.
@@ -115,6 +121,9 @@ impl Notes {
             underscores: request.underscores,
             only_printed: request.only_printed,
             requires_variables: request.is_unattended && !request.only_printed,
+            stand_in: request.stand_in,
+            stored: request.stored.clone(),
+            dot_env: base(request, &request.directory).join(".env"),
             file_system: request.file_system.clone(),
             ..Notes::default()
         }
@@ -164,7 +173,7 @@ impl Notes {
         names.sort_unstable();
         names.dedup();
         let why = format!(
-            "each variable needs a value, and these have none: {}; commit them in .env, which can be encrypted with SOPS and must not be in .gitignore, or give them a default, as in `{first}=${{{first}:-}}`",
+            "each variable needs a value, and these have none: {}; set them with `minictl env -p APPLICATION {first}=VALUE`, or give them a default, as in `{first}=${{{first}:-}}`",
             names.join(", ")
         );
         let file = self.file(at.file);
@@ -249,5 +258,17 @@ impl Path {
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
+    }
+}
+
+/// The directory of the project. Paths in all files are relative to it, as in Docker.
+pub(crate) fn base(request: &Request, working: &FilePath) -> PathBuf {
+    match (&request.project_directory, request.files.first()) {
+        (Some(directory), _) => clean(&working.join(directory)),
+        (None, Some(Source::File(path))) => {
+            let file = working.join(path);
+            clean(file.parent().unwrap_or(&file))
+        }
+        (None, _) => working.to_owned(),
     }
 }

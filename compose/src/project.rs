@@ -10,7 +10,7 @@ use crate::error::{Fault, Result};
 use crate::extends::Extender;
 use crate::include;
 use crate::interpolate::interpolate;
-use crate::location::{File, FileId, Notes, Path, TextRange, clean};
+use crate::location::{File, FileId, Notes, Path, TextRange, base, clean};
 use crate::merge::{merge, remove_reset};
 use crate::read::read;
 use crate::request::{Request, Source};
@@ -103,15 +103,6 @@ pub(crate) fn load_all(request: &Request, notes: &Notes) -> Result<Merged> {
             at,
         }),
         _ => Err(Fault::new(at, &Path::default(), "the file is empty")),
-    }
-}
-
-/// The directory of the project. Paths in all files are relative to it, as in Docker.
-pub(crate) fn base(request: &Request, working: &FilePath) -> PathBuf {
-    match (&request.project_directory, request.files.first()) {
-        (Some(directory), _) => clean(&working.join(directory)),
-        (None, Some(Source::File(path))) => parent(&working.join(path)),
-        (None, _) => working.to_owned(),
     }
 }
 

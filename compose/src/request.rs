@@ -1,6 +1,6 @@
 //! Which files to load, and how.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::file_system::FileSystem;
@@ -17,6 +17,13 @@ pub struct Request {
     /// Files with variables, of which later ones take precedence; by default `.env` next to the
     /// first file, if it exists.
     pub env_files: Vec<PathBuf>,
+    /// The names in `env` whose values are from `env_files` or are `stored`, and not the caller's.
+    pub from_env_files: BTreeSet<String>,
+    /// The variables that a server holds: see [`with_stored`](crate::with_stored).
+    pub stored: BTreeMap<String, String>,
+    /// A value for each variable that needs one and has none, for a load that only finds out which
+    /// files or names there are, while the server that has the variables can't be asked.
+    pub stand_in: Option<&'static str>,
     /// Enabled profiles, by default those in `COMPOSE_PROFILES`; `*` means all.
     pub profiles: Vec<String>,
     /// The base for relative paths of this request, and of files from standard input.
@@ -73,6 +80,16 @@ pub struct Unresolved {
 }
 
 impl Request {
+    /// Returns this request, and then copies of it with each [stand-in](Self::stand_in). Between
+    /// them, these fit most places: a number, a name and a path.
+    pub fn with_stand_ins(&self) -> impl Iterator<Item = Request> {
+        let stand_ins = [None, Some("1"), Some("/1")].into_iter();
+        stand_ins.map(|stand_in| Request {
+            stand_in,
+            ..self.clone()
+        })
+    }
+
     /// The value of a variable in `env`, unless it is empty.
     pub fn variable(&self, name: &str) -> Option<&str> {
         let value = self.env.get(name).map(String::as_str);

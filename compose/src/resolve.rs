@@ -207,9 +207,14 @@ fn variables_of(
     };
     let resolved = absolute(path.text()?, path.at(), environment, notes);
     let resolved = FilePath::new(&resolved);
+
+    let is_dot_env = resolved == notes.dot_env;
+    let server_has_it = is_dot_env && (!notes.stored.is_empty() || notes.stand_in.is_some());
     let file = match notes.file_system.read_plain(resolved) {
         Ok(file) => file,
-        Err(error) if !required && error.kind() == ErrorKind::NotFound => return Ok(()),
+        Err(error) if (server_has_it || !required) && error.kind() == ErrorKind::NotFound => {
+            PlainFile::default()
+        }
         Err(error) => {
             return Err(unreadable_file(
                 resolved,
@@ -221,7 +226,12 @@ fn variables_of(
     read_into(read, notes, resolved, &file, |text, read| match raw {
         Some(_) => dotenv::parse_raw(text, lookup, read),
         None => dotenv::parse(text, lookup, read),
-    })
+    })?;
+
+    if is_dot_env {
+        read.extend(notes.stored.clone());
+    }
+    Ok(())
 }
 
 /// `label_file` and `labels` as one `labels`.

@@ -57,6 +57,10 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "they only decide when a push is deployed, and the operator's `follow add` does that at once",
     ),
     (
+        "env, compose env",
+        "they deploy as `up` or `follow now` does, and the operator's file has no variables",
+    ),
+    (
         "debug, port-forward, maintenance",
         "they change no deployment, volume or node",
     ),

@@ -27,8 +27,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// By default, mimalloc keeps a free page for a while, in case it is needed again. The periodic work
-/// of an idle node comes just often enough to keep all of them.
+/// By default, mimalloc keeps a free page for a while, in case it is needed again. The periodic
+/// work of an idle node comes just often enough to keep all of them.
 fn return_free_memory_at_once() {
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
 }

@@ -16,6 +16,7 @@ use sys::root::{Links, OFlag, Root, explain, refuse_link};
 
 use crate::Error;
 use crate::agent::Agents;
+use crate::commit_files::CommitFiles;
 use crate::page::{PageOffer, ShownPage};
 use crate::tree::{self, Content, Listing};
 use crate::unpack::unpack;
@@ -30,6 +31,8 @@ pub(crate) struct Source {
     /// If the path itself is a symbolic link, the link is sent instead of its target.
     pub(crate) keep_link: bool,
     pub(crate) ignore: Ignore,
+    /// Whether containers mount it, so that they get its files as they are.
+    pub(crate) is_mounted: bool,
 }
 
 /// How a path is written.
@@ -53,6 +56,8 @@ pub(crate) struct Offers {
     pub(crate) page: Option<PageOffer>,
     /// The entries that the other host has been told about.
     pub(crate) listed: BTreeMap<PathBuf, Listing>,
+    /// Set in the reader of a commit.
+    pub(crate) commit: Option<CommitFiles>,
     /// The destinations that it has written, as absolute paths.
     pub(crate) written: Vec<PathBuf>,
 }
@@ -85,6 +90,10 @@ pub(crate) fn serve(
             CallerRequest::List { root, names } => {
                 offers.list(&root, &names).map(|listing| json!(listing))
             }
+            CallerRequest::Inputs => match &offers.commit {
+                Some(commit) => Ok(json!(commit.inputs())),
+                None => Err(Error::refused("the other host takes this one for a commit")),
+            },
             CallerRequest::Fingerprint { root, compared } => offers
                 .list(&root, &[])
                 .and_then(|listing| Ok(tree::fingerprint(&listing, compared)?.into())),
@@ -129,10 +138,11 @@ pub(crate) fn environment() -> BTreeMap<String, String> {
 fn complete(mut recording: Recording) -> io::Result<Vec<u8>> {
     recording.words = std::env::args_os().collect();
     recording.directory = std::env::current_dir()?;
-    recording.variables = environment()
-        .into_iter()
-        .filter(|(name, _)| is_needed(name, &recording))
-        .collect();
+
+    let mut variables = environment();
+    variables.retain(|name, _| is_needed(name, &recording));
+    // The reader of a commit has no environment, and was given its variables.
+    recording.variables.extend(variables);
     Ok(serde_json::to_vec(&recording)?)
 }
 
@@ -165,10 +175,9 @@ impl Offers {
             })
         };
         let follow = sources.iter().any(|source| !source.keep_link);
-        let is_named =
-            |path: &Path| names.is_empty() || names.iter().any(|name| path.starts_with(name));
+        let named = Ignore::all_but(names).unwrap_or_default();
         let listing = tree::list(root, follow, |path, metadata| {
-            is_named(path) && is_offered(path, metadata)
+            named.may_include(&path.to_string_lossy()) && is_offered(path, metadata)
         })?;
         // A link may lead to an entry that was not named.
         if !names.is_empty()
@@ -177,6 +186,10 @@ impl Offers {
                 .any(|entry| matches!(entry.content, Content::Link(_)))
         {
             return self.list(&root.clone(), &[]);
+        }
+
+        if let Some(commit) = &mut self.commit {
+            commit.note_tree(root, names, sources, &listing)?;
         }
         self.listed
             .entry(root.clone())

@@ -52,7 +52,11 @@ pub fn copy_name(project: &Path, source: &Path) -> Option<PathBuf> {
 /// Lets another host read the sources of these mounts.
 pub(crate) fn offer(mounts: &[&MountSpec], caller: &Caller) -> Result<(), Error> {
     for mount in mounts {
-        caller.offer(Path::new(&mount.source), Source::default());
+        let source = Source {
+            is_mounted: true,
+            ..Source::default()
+        };
+        caller.offer(Path::new(&mount.source), source);
     }
     check_links(mounts)
 }

@@ -309,6 +309,15 @@ fn read_secret(secret: &Secret, caller: &Caller) -> io::Result<Vec<u8>> {
     }
 }
 
+/// Returns as much of the source of a `COPY` or a mount as means the same in an ignore file,
+/// whether it is a pattern or a name such as `[id]`; `None` if that leaves nothing.
+fn plain_start(source: &str) -> Option<String> {
+    let is_plain = |part: &&str| !part.contains(['[', '\\']) && part.trim() == *part;
+    let source = dockerfile::path::clean(source);
+    let parts: Vec<&str> = source.split('/').take_while(is_plain).collect();
+    Some(parts.join("/")).filter(|start| !start.is_empty())
+}
+
 /// A context of the caller, or its secrets and SSH agents, for the builder.
 #[derive(Debug, Default)]
 struct Files {
@@ -332,11 +341,7 @@ impl builder::Client for Files {
         cache: &Path,
     ) -> io::Result<(PathBuf, Ignore)> {
         let link = self.caller.link().ok_or(io::ErrorKind::NotConnected)?;
-        let top = |path: &String| {
-            let name = dockerfile::path::clean(path).split('/').next()?.to_owned();
-            (!name.is_empty() && !name.contains(['*', '?', '[', '\\'])).then_some(name)
-        };
-        let names: Option<Vec<String>> = paths.iter().map(top).collect();
+        let names: Option<Vec<String>> = paths.iter().map(|path| plain_start(path)).collect();
         let copy = cache.join("files");
         link.fetch(Path::new(directory), names.unwrap_or_default(), &copy)?;
         Ok((copy, self.ignore.clone()))

@@ -105,7 +105,7 @@ pub(crate) fn offer_context(
         root,
         Source {
             ignore: ignore.clone(),
-            keep_link: false,
+            ..Source::default()
         },
     );
     Ok(ignore)

@@ -21,8 +21,7 @@ use crate::{Error, compose_files, sops};
 /// The name under which standard input is recorded.
 const STANDARD_INPUT: &str = "";
 
-const NOT_SENT: &str =
-    "the client has not sent it; use the same version of minictl on both machines";
+const NOT_SENT: &str = "the client has not sent it; set the variables that its path needs on both machines, and use the same version of minictl";
 
 /// The machine where a command was typed. The default is this one.
 #[derive(Clone, Default)]
@@ -62,11 +61,15 @@ impl Caller {
         Caller(Role::Server(Arc::new(recording), Arc::new(link)))
     }
 
-    pub(crate) fn of_reader(parent: Arc<dyn KeyHolder>) -> Caller {
-        let outbox = Outbox {
+    pub(crate) fn of_reader(
+        parent: Arc<dyn KeyHolder>,
+        variables: BTreeMap<String, String>,
+    ) -> Caller {
+        let mut outbox = Outbox {
             parent: Some(parent),
             ..Outbox::default()
         };
+        outbox.recording.variables = variables;
         Caller(Role::Client(Arc::new(Mutex::new(outbox))))
     }
 
@@ -117,7 +120,6 @@ impl Caller {
     /// Returns the source of the credentials for registries.
     pub fn logins(&self) -> CredentialSource {
         match &self.0 {
-            Role::Server(_, link) if link.is_to_reader() => CredentialSource::Anonymous,
             Role::Server(_, link) => CredentialSource::Provider(link.clone()),
             Role::Local | Role::Client(_) => CredentialSource::DockerConfig,
         }
@@ -136,6 +138,10 @@ impl Caller {
     pub fn variables(&self) -> BTreeMap<String, String> {
         match &self.0 {
             Role::Server(sent, _) => sent.variables.clone(),
+            Role::Client(_) if self.is_unattended() => {
+                let given = self.with_outbox(|outbox| outbox.recording.variables.clone());
+                given.unwrap_or_default()
+            }
             Role::Local | Role::Client(_) => answer::environment(),
         }
     }
@@ -153,6 +159,12 @@ impl Caller {
         let commit = crate::git::commit(directory);
         self.with_outbox(|outbox| outbox.recording.commit.clone_from(&commit));
         commit
+    }
+
+    /// Returns the parts of a followed commit that were read or listed so far, without a checksum.
+    pub fn inputs_of_commit(&self) -> io::Result<model::following::Inputs> {
+        let link = self.link().ok_or(io::ErrorKind::NotConnected)?;
+        link.ask(&CallerRequest::Inputs)
     }
 
     /// Returns the application in the working directory; `None` if there is no compose file.

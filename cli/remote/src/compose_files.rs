@@ -77,7 +77,15 @@ pub(crate) fn application_names(caller: &Caller) -> Result<Option<ApplicationNam
         only_outline: true,
         ..found
     };
-    let (project, _) = compose::load_project(&outline).map_err(|error| Error::of(&error))?;
+    let (project, _) = compose::load_project(&outline)
+        .or_else(|error| {
+            // The server may have the variables that are missing.
+            let mut requests = outline.with_stand_ins();
+            requests
+                .find_map(|request| compose::load_project(&request).ok())
+                .ok_or(error)
+        })
+        .map_err(|error| Error::of(&error))?;
     let services = project.services.into_iter().map(|service| service.name);
     Ok(Some(ApplicationNames {
         name: project.name,

@@ -216,11 +216,17 @@ impl ProjectFiles {
         if self.purpose == ProjectUse::Deploy {
             return offer_stack(request, caller);
         }
-        let project = match compose::load_project(&request) {
-            Ok((project, _)) => project,
+
+        // The server may have variables without which the files don't load.
+        let loaded = request.with_stand_ins().find_map(|request| {
+            let (project, _) = compose::load_project(&request).ok()?;
+            Some((project, request))
+        });
+        let (project, request) = match loaded {
+            Some(loaded) => loaded,
             // The server may deploy it as a stack, which can have other settings.
-            Err(_) if self.purpose == ProjectUse::Start => return offer_stack(request, caller),
-            Err(_) => return Ok(()),
+            None if self.purpose == ProjectUse::Start => return offer_stack(request, caller),
+            None => return Ok(()),
         };
         if matches!(self.purpose, ProjectUse::Build | ProjectUse::Start) {
             build_inputs::offer_project(&project, caller);
@@ -249,7 +255,9 @@ fn as_stack(mut request: Request) -> Request {
 fn offer_stack(request: Request, caller: &Caller) -> Result<(), Error> {
     let request = as_stack(request);
 
-    let Ok(loaded) = compose::load(&request) else {
+    let mut requests = request.with_stand_ins();
+    let loaded = requests.find_map(|request| Some((compose::load(&request).ok()?, request)));
+    let Some((loaded, request)) = loaded else {
         return Ok(());
     };
     caller.commit(&loaded.sources.directory);

@@ -28,6 +28,7 @@ pub mod build;
 pub mod build_inputs;
 mod build_secret;
 mod caller;
+mod commit_files;
 pub mod compose_files;
 mod error;
 mod file_argument;

@@ -28,9 +28,14 @@ pub struct Link {
 enum Peer {
     /// A user who has logged in with ssh.
     Client,
-    /// The [reader](crate::reader) of a commit by these authors.
+    /// The [reader](crate::reader) of a commit.
     #[cfg(target_os = "linux")]
-    Reader(std::sync::Arc<dyn builder::Tenant>),
+    Reader {
+        /// The authors of the commit.
+        tenant: std::sync::Arc<dyn builder::Tenant>,
+        /// The logins that their application was given, by registry.
+        logins: std::collections::BTreeMap<String, Credentials>,
+    },
 }
 
 impl Link {
@@ -45,9 +50,10 @@ impl Link {
     pub(crate) fn to_reader(
         stream: UnixStream,
         tenant: std::sync::Arc<dyn builder::Tenant>,
+        logins: std::collections::BTreeMap<String, Credentials>,
     ) -> Link {
         Link {
-            peer: Peer::Reader(tenant),
+            peer: Peer::Reader { tenant, logins },
             ..Link::new(stream)
         }
     }
@@ -62,7 +68,7 @@ impl Link {
     pub(crate) fn tenant(&self) -> Option<&std::sync::Arc<dyn builder::Tenant>> {
         match &self.peer {
             Peer::Client => None,
-            Peer::Reader(tenant) => Some(tenant),
+            Peer::Reader { tenant, .. } => Some(tenant),
         }
     }
 
@@ -76,8 +82,8 @@ impl Link {
         Ok(stream)
     }
 
-    /// Lists a tree that the caller has offered. If there are `names`, other entries of its top
-    /// directory may be left out.
+    /// Lists a tree that the caller has offered. If there are `names`, which are patterns of
+    /// relative paths, entries that are neither above nor below a match may be left out.
     pub fn list(&self, root: &Path, names: Vec<String>) -> io::Result<Listing> {
         let mut listing: Listing = self.ask(&CallerRequest::List {
             root: root.to_owned(),
@@ -162,9 +168,17 @@ fn answer<T: DeserializeOwned>(stream: &mut BufReader<UnixStream>) -> io::Result
     wire::receive::<Result<T, String>>(stream)?.map_err(io::Error::other)
 }
 
-/// The caller's credentials, or else those of this host.
+/// The caller's credentials, or else those of this host. A commit has only its application's.
 impl CredentialProvider for Link {
     fn credentials(&self, registry: &str) -> io::Result<Credentials> {
+        #[cfg(target_os = "linux")]
+        if let Peer::Reader { logins, .. } = &self.peer {
+            return Ok(logins
+                .get(registry)
+                .cloned()
+                .unwrap_or(Credentials::Anonymous));
+        }
+
         match self.ask(&CallerRequest::Credentials(registry.to_owned()))? {
             Login(Credentials::Anonymous) => stored_credentials(registry).map_err(io::Error::other),
             Login(credentials) => Ok(credentials),

@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::process::Output;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -21,6 +22,7 @@ use compose::Build;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::commit_files::{self, CommitFiles};
 use crate::sops::{self, Format, KeyHolder};
 use crate::wire::{self, Recording};
 use crate::{Caller, Error, StackFiles, answer};
@@ -51,21 +53,39 @@ impl Parent {
         Ok((Arc::new(Parent(Mutex::new(stream))), order))
     }
 
-    /// Returns a caller that has the files, the working directory and the variables of this
-    /// process.
-    pub fn caller(self: &Arc<Self>) -> Caller {
-        Caller::of_reader(self.clone())
+    /// Returns a caller that has the files and the working directory of this process, and these
+    /// variables.
+    pub fn caller(self: &Arc<Self>, variables: BTreeMap<String, String>) -> Caller {
+        Caller::of_reader(self.clone(), variables)
     }
 
-    /// Sends a stack, and then answers requests for its files until the parent has ended.
-    pub fn hand_over(self: &Arc<Self>, files: StackFiles) -> Result<(), Error> {
-        let caller = self.caller();
-        files.offer(&caller)?;
-        let outbox = caller.take_outbox();
+    /// Sends a stack, and then answers requests for its files until the parent has ended. `caller`
+    /// has loaded it from the checkout at `tree`. The variables `of_commit` are arguments of each
+    /// build.
+    ///
+    /// # Errors
+    /// A file that it has read only stands in for the real one.
+    pub fn hand_over(
+        &self,
+        mut files: StackFiles,
+        caller: &Caller,
+        tree: &Path,
+        of_commit: &BTreeMap<String, String>,
+    ) -> Result<(), Error> {
+        files.offer(caller)?;
+        let mut outbox = caller.take_outbox();
+        outbox.offers.commit = Some(CommitFiles::new(tree, &outbox.recording)?);
+
+        // An argument that no Dockerfile declares would get a warning.
+        let mut arguments = of_commit.clone();
+        arguments.retain(|name, _| commit_files::is_in_dockerfile(name, &outbox.recording));
 
         let mut builds = BTreeMap::new();
-        for service in &files.sources.services {
-            if let Some(build) = &service.host.build {
+        for service in &mut files.sources.services {
+            if let Some(build) = &mut service.host.build {
+                for (name, value) in &arguments {
+                    build.args.entry(name.clone()).or_insert(value.clone());
+                }
                 builds.insert(service.name.clone(), build.clone());
             }
         }
@@ -142,11 +162,19 @@ impl Reader {
     }
 
     /// Returns the caller from which the deployment of a commit gets its files. `tenant` are the
-    /// commit's authors.
+    /// commit's authors, and `logins` are theirs, by registry.
     #[cfg(target_os = "linux")]
-    pub fn into_caller(mut self, commit: String, tenant: Arc<dyn builder::Tenant>) -> Caller {
+    pub fn into_caller(
+        mut self,
+        commit: String,
+        tenant: Arc<dyn builder::Tenant>,
+        logins: BTreeMap<String, registries::auth::Credentials>,
+    ) -> Caller {
         self.recording.commit = Some(commit);
-        Caller::of_link(self.recording, crate::Link::to_reader(self.stream, tenant))
+        Caller::of_link(
+            self.recording,
+            crate::Link::to_reader(self.stream, tenant, logins),
+        )
     }
 
     fn receive<T: DeserializeOwned>(&mut self, deadline: Instant) -> Result<T, Error> {

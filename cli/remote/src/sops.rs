@@ -112,6 +112,11 @@ pub(crate) fn looks_encrypted(content: &[u8]) -> bool {
     str::from_utf8(content).is_ok_and(|text| text.contains(VALUE_PREFIX))
 }
 
+/// Returns whether SOPS has written a file. A text that only quotes such a value is none.
+pub(crate) fn is_encrypted(path: &Path, content: &[u8]) -> bool {
+    format(path, content).is_some()
+}
+
 /// Returns the format of an encrypted file. Each format has the file's message authentication code
 /// in a place of its own.
 fn format(path: &Path, content: &[u8]) -> Option<Format> {

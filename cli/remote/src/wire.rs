@@ -56,8 +56,10 @@ pub(crate) enum CallerRequest {
     Input { raw: bool },
     /// The credentials for a registry.
     Credentials(String),
-    /// The listing of a tree; if there are `names`, only these entries of its top directory.
+    /// The listing of a tree; if there are `names`, only the entries above and below these paths.
     List { root: PathBuf, names: Vec<String> },
+    /// The parts of a commit that its reader has read or listed.
+    Inputs,
     /// The fingerprint of a tree.
     Fingerprint {
         root: PathBuf,

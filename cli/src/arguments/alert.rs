@@ -74,6 +74,9 @@ pub(crate) struct SetArgs {
     /// it from a file, and '' removes it
     #[arg(long, value_name = "URL")]
     pub(crate) heartbeat: Option<String>,
+    /// Also report each commit that a followed branch deploys, or fails to
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub(crate) deployments: Option<bool>,
     /// Begin messages with this name [default: cluster]
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
@@ -94,6 +97,7 @@ impl AlertCommand {
                 format: _,
                 after: _,
                 heartbeat,
+                deployments: _,
                 name: _,
             }) => {
                 let urls = webhook.iter().chain(heartbeat);

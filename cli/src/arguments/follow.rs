@@ -10,7 +10,7 @@ use crate::arguments::reach::Reach;
 /// Deploy each new commit of a Git branch
 #[derive(Debug, Subcommand)]
 pub(crate) enum FollowCommand {
-    Add(AddArgs),
+    Add(Box<AddArgs>),
     Logs(LogsArgs),
     #[command(visible_alias = "list")]
     Ls(LsArgs),
@@ -28,13 +28,18 @@ Examples:
   minictl follow add git@github.com:me/shop.git#main
   minictl follow add https://github.com/me/apps.git#main:blog --interval 5m
   minictl follow add https://me@git.example.org/me/shop.git#main --password-stdin <token.txt
-  minictl follow add git@github.com:me/shop.git#main --allow host=shop.example.org
+    minictl follow add git@github.com:me/shop.git#main --allow host=shop.example.org
+  minictl follow add 'git@github.com:me/shop.git#v*'
+  minictl follow add 'git@github.com:me/shop.git#preview/*' --domain preview.example.org
+
 
 The server polls the branch, builds the images and runs `up`. It makes an ssh key for a private repository, and prints the public half.
-On one server, anybody who can push to the branch is root there. In a cluster, they have the rights of a deploy key.
+Anybody who can push to the branch has the rights of a deploy key.
+A pattern such as v* deploys the tag with the highest version. One with a slash, such as preview/*, makes a preview of each branch.
 To change a setting, type the command again with all of its options. The password is kept.")]
 pub(crate) struct AddArgs {
-    /// The repository, the branch, and the directory of the compose files if that is not the top
+    /// The repository, the branch or a pattern, and the directory of the compose files if that is
+    /// not the top
     #[arg(value_name = "URL#BRANCH[:DIR]")]
     pub(crate) source: String,
     /// Set the name of the application (default: that of the repository, or of DIR)
@@ -55,6 +60,10 @@ pub(crate) struct AddArgs {
     /// Change a quota, as for 'key create'
     #[arg(long, value_name = "NAME=AMOUNT", value_parser = quota)]
     pub(crate) quota: Vec<(String, u64)>,
+    /// Give the application your login for this registry (see 'minictl login'), for its images and
+    /// base images; whoever can push can use it
+    #[arg(long = "login", value_name = "REGISTRY")]
+    pub(crate) logins: Vec<String>,
     /// Read the password or the token for an address such as https://USER@HOST/PATH from standard
     /// input
     #[arg(long)]
@@ -62,6 +71,24 @@ pub(crate) struct AddArgs {
     /// Trust the key that the ssh server has now, although it had another one before
     #[arg(long)]
     pub(crate) new_host_key: bool,
+    #[command(flatten, next_help_heading = "Previews")]
+    pub(crate) previews: PreviewArgs,
+}
+
+#[derive(Debug, Default, PartialEq, clap::Args)]
+pub(crate) struct PreviewArgs {
+    /// Serve the site of branch preview/NAME as NAME.DOMAIN
+    #[arg(long, value_name = "DOMAIN")]
+    pub(crate) domain: Option<String>,
+    /// Start each preview with a copy of this application's volumes; whoever can push can read them
+    #[arg(long, value_name = "APPLICATION")]
+    pub(crate) data_from: Option<String>,
+    /// Keep at most this many previews; further branches wait [default: 5]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=50))]
+    pub(crate) max_previews: Option<u32>,
+    /// Let previews decrypt files of SOPS with the repository's key, also those of production
+    #[arg(long)]
+    pub(crate) decrypt: bool,
 }
 
 /// Show the end of the output of the last commit's build and deployment
@@ -89,13 +116,21 @@ pub(crate) struct LsArgs {
 #[command(after_help = "\
 Examples:
   minictl follow now shop
-  minictl follow now --force shop
+    minictl follow now --force shop
+  minictl follow now --commit v1.4.2 shop
+
 
 Exit codes: 0 the newest commit was deployed, now or earlier; 1 it has failed, or the repository can't be read.")]
 pub(crate) struct NowArgs {
     /// Deploy the commit even if it has failed or was rolled back
     #[arg(long)]
     pub(crate) force: bool,
+    /// Deploy this commit or tag instead, which stays until a new commit changes the application
+    #[arg(long, value_name = "ID|TAG", value_parser = revision)]
+    pub(crate) commit: Option<String>,
+    /// Deploy the commit even if it replaces data with an empty volume, or ends its backups
+    #[arg(long)]
+    pub(crate) ignore_warnings: bool,
     /// Name of the application
     pub(crate) name: String,
 }
@@ -116,7 +151,7 @@ pub(crate) struct ResumeArgs {
     pub(crate) name: String,
 }
 
-/// Stop following a branch, and delete its key; the application keeps running
+/// Stop following a branch; the application keeps running
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl follow rm shop")]
 pub(crate) struct RmArgs {
@@ -138,10 +173,22 @@ pub(crate) struct OutdatedArgs {
     pub(crate) format: Option<String>,
 }
 
+/// Refuses what Git would take for more than the name of a commit.
+fn revision(text: &str) -> Result<String, &'static str> {
+    let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-+/".contains(letter);
+    if text.is_empty() || !text.chars().all(is_letter) {
+        return Err("use the ID of a commit, or the name of a tag");
+    }
+    Ok(text.to_owned())
+}
+
 impl FollowCommand {
     /// Declares where the verb runs. The files that it names are in the repository.
     pub(crate) fn reach(&self) -> Reach {
-        Reach::host_or_cluster()
+        match self {
+            Self::Add(args) if !args.logins.is_empty() => Reach::host_or_cluster().with_logins(),
+            _ => Reach::host_or_cluster(),
+        }
     }
 }
 

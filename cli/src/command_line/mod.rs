@@ -12,6 +12,7 @@ use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 use crate::arguments::alert::AlertCommand;
 use crate::arguments::builder::BuilderCommand;
 use crate::arguments::compose::ComposeArgs;
+use crate::arguments::compose::deployments::TopLevelEnv;
 use crate::arguments::compose::lifecycle::{TopLevelDown, TopLevelUp};
 use crate::arguments::container::{ContainerCommand, access, information, lifecycle};
 use crate::arguments::everyday::{DebugArgs, MaintenanceCommand, PortForwardArgs};
@@ -52,6 +53,7 @@ Everyday commands:
   down        Stop and remove it
   compose     Manage it: ps, logs, exec, run, restart, plan, rollback and more
   follow      Deploy each new commit of a Git branch
+    env         Set or list the variables that the server holds for an application
   outdated    List the services whose tag refers to a newer image
   ps          List containers
   logs        Show the logs of a service or a container
@@ -197,6 +199,7 @@ impl CommandLine {
 pub(crate) enum Command {
     Up(Box<TopLevelUp>),
     Down(TopLevelDown),
+    Env(TopLevelEnv),
     Compose(Box<ComposeArgs>),
     Follow(Noun<FollowCommand>),
     Outdated(OutdatedArgs),

@@ -157,6 +157,7 @@ impl From<Command> for Verb {
         match command {
             Command::Up(top) => compose(top.project, ComposeCommand::Up(top.args)),
             Command::Down(top) => compose(top.project, ComposeCommand::Down(top.args)),
+            Command::Env(top) => compose(top.project, ComposeCommand::Env(top.args)),
             Command::Run(args) => container(ContainerCommand::Run(args)),
             Command::Create(args) => container(ContainerCommand::Create(args)),
             Command::Start(args) => container(ContainerCommand::Start(args)),

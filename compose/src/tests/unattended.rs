@@ -31,3 +31,27 @@ fn each_variable_needs_a_value() {
         }
     }
 }
+
+#[test]
+fn stored_variables_are_the_last_lines_of_dot_env() {
+    let directory = tempfile::tempdir().unwrap();
+    let dot_env = "A=file\nB=file\nC=file\nURL=db://${B}";
+    std::fs::write(directory.path().join(".env"), dot_env).unwrap();
+    let text = "services: {web: {image: web, env_file: .env, command: '$A $B $C $URL ${D:?}'}}";
+    let request = Request {
+        files: vec![Source::Stdin(text.to_owned())],
+        env: [("A".to_owned(), "shell".to_owned())].into(),
+        directory: directory.path().to_owned(),
+        ..Request::default()
+    };
+
+    let mut request = crate::discover(request).unwrap();
+    request.stack = crate::project_name(&request).expect("the name needs no variable");
+    let stored = ["A", "B", "D"].map(|name| (name.to_owned(), "server".to_owned()));
+    let request = crate::with_stored(request, stored.into()).unwrap();
+
+    let container = &load(&request).unwrap().stack.services[0].task.container;
+    let command = container.command.as_ref().unwrap().words.join(" ");
+    assert_eq!(command, "shell server file db://server server");
+    assert!(container.env.contains(&"B=server".to_owned()));
+}

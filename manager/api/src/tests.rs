@@ -112,6 +112,7 @@ fn proto_files_and_model_say_the_same() {
         "RolloutWait" => model::rollout::RolloutWait::is_valid(number),
         "SuspensionKind" => model::SuspensionKind::is_valid(number),
         "StartMode" => model::StartMode::is_valid(number),
+        "DataWarnings" => model::DataWarnings::is_valid(number),
         "Health" => model::Health::is_valid(number),
         "RestartCondition" => model::RestartCondition::is_valid(number),
         "FailureAction" => model::FailureAction::is_valid(number),

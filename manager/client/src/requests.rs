@@ -103,6 +103,8 @@ requests! {
     list_problems(v1::ListProblemsRequest) -> v1::ProblemList;
     get_alerting(v1::GetAlertingRequest) -> model::Alerting;
     update_alerting(model::Alerting) -> v1::UpdateAlertingReply;
+    get_variables(v1::GetVariablesRequest) -> v1::Variables;
+    set_variables(v1::SetVariablesRequest) -> v1::SetVariablesReply;
     get_following(v1::GetFollowingRequest) -> model::Following;
     update_following(model::Following) -> v1::UpdateFollowingReply;
     update_images(v1::UpdateImagesRequest) -> v1::DeployStackReply;

@@ -104,7 +104,9 @@ pub use service::{
 pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::Timestamp;
-pub use stack::{Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec, StartMode};
+pub use stack::{
+    DataWarnings, Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec, StartMode,
+};
 pub use storage::NodeStorage;
 pub use suspension::{KeptContainer, Suspension, SuspensionKind};
 pub use task::{Cause, Health, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};

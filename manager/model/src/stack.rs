@@ -211,6 +211,21 @@ pub struct StackSpec {
     /// Whether a request replaces tasks one by one and pauses at a failure, as Swarm does.
     #[prost(bool, tag = "94")]
     pub rolls_like_swarm: bool,
+    /// What a warning about data does to a request.
+    #[prost(enumeration = "DataWarnings", tag = "95")]
+    pub data_warnings: i32,
+}
+
+/// What happens to a deployment that would replace data with an empty volume, or end its backups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum DataWarnings {
+    /// It goes on, and a person reads the warning.
+    Shown = 0,
+    /// It is refused, because nobody would read the warning.
+    Refused = 1,
+    /// It goes on, because the operator has accepted that, or the data is that of a preview.
+    Ignored = 2,
 }
 
 /// The services that a deployment starts.

@@ -6,6 +6,7 @@
 //! removed after the webhook has accepted them.
 
 mod ack;
+mod announce;
 mod check;
 mod delivery;
 mod error;
@@ -16,6 +17,7 @@ mod tracker;
 mod webhook;
 
 pub use ack::{Selector, acknowledge, withdraw};
+pub use announce::announce;
 pub use check::{check, send_test};
 pub use error::Error;
 pub use message::Format;

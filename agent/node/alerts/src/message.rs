@@ -54,8 +54,12 @@ impl Message {
                 (as_json, json!({ "text": text }).to_string())
             }
             Format::Ntfy => {
-                let is_bad =
-                    |notice: &Notice| matches!(notice.status, Status::Firing | Status::Flapping);
+                let is_bad = |notice: &Notice| {
+                    matches!(
+                        notice.status,
+                        Status::Firing | Status::Flapping | Status::Failed
+                    )
+                };
                 if notices.iter().any(is_bad) {
                     (vec![("x-priority", "high"), ("x-tags", "warning")], text)
                 } else {
@@ -79,6 +83,8 @@ fn text(notices: &[Notice], omitted: usize, source: &str) -> String {
             Status::Firing => format!("Problem: {what}"),
             Status::Flapping => format!("Recurring problem: {what}"),
             Status::Resolved => format!("Resolved: {what}"),
+            Status::Deployed => format!("Deployed: {}", notice.subject),
+            Status::Failed => format!("Not deployed: {}", notice.subject),
             Status::Test => "Test message".to_owned(),
         };
         let time = Timestamp::from(notice.time);

@@ -21,6 +21,8 @@ pub struct Settings {
     pub heartbeat: Option<Option<SecretUrl>>,
     /// How long a problem must last.
     pub after_ms: Option<u64>,
+    /// Whether deployments are announced.
+    pub announces: Option<bool>,
 }
 
 /// Switches alerts on, or changes their settings.
@@ -40,6 +42,7 @@ pub fn configure(store: &Store, new: &Settings) -> Result<(), Error> {
             webhook: new.webhook.clone().unwrap_or(old.webhook),
             format: new.format.unwrap_or(old.format),
             after_ms: new.after_ms.unwrap_or(old.after_ms),
+            announces: new.announces.unwrap_or(old.announces),
             heartbeat: new.heartbeat.clone().unwrap_or(old.heartbeat),
             ..old
         })

@@ -25,6 +25,8 @@ pub struct Document {
     pub heartbeat: Option<SecretUrl>,
     /// How long a problem must last.
     pub after_ms: u64,
+    /// Whether the webhook also gets the result of each commit of a followed branch.
+    pub announces: bool,
     /// The problems and the queued notices.
     pub tracker: Tracker,
     /// Why the last request to the webhook or the heartbeat URL has failed.

@@ -46,7 +46,8 @@ pub struct AlertHistory {
     was_resolved: bool,
 }
 
-/// That problems of one subject have begun or ended. This is also the JSON of webhooks.
+/// That problems of one subject have begun or ended, or a deployment has. This is also the JSON of
+/// webhooks.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Notice {
@@ -70,6 +71,10 @@ pub(crate) enum Status {
     /// It fires again soon after it was resolved.
     Flapping,
     Resolved,
+    /// A commit was deployed.
+    Deployed,
+    /// A commit was not deployed.
+    Failed,
     #[default]
     Test,
 }

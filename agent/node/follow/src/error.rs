@@ -18,15 +18,20 @@ pub enum Error {
     Io(#[from] io::Error),
     /// This text, which has no password, names no branch.
     #[error(
-        "`{0}` is not a branch of a repository; use URL#BRANCH, such as git@example.org:me/shop.git#main"
+        "`{0}` is not a branch of a repository; use URL#BRANCH, such as git@example.org:me/shop.git#main, or a pattern with one `*`"
     )]
     Source(String),
     /// The application with this name follows no branch.
     #[error("{0} follows no branch; see `minictl follow ls`")]
     NotFollowed(String),
-    /// The repository can be read, but lacks the branch with this name.
-    #[error("the repository has no branch {0}")]
-    NoBranch(String),
+    /// The repository can be read, but lacks the commit or the tag with this name.
+    #[error("the repository has no commit or tag {0}; see `git log`, and give its whole ID")]
+    NoCommit(String),
+    /// The application would get an empty directory in place of the submodule with this path.
+    #[error(
+        "{0} is a submodule, which a followed commit doesn't have; commit its files, leave it out with .dockerignore, or deploy with a key from CI"
+    )]
+    Submodule(String),
     /// A program is not installed. The second name is that of its Debian package.
     #[error("{0} is not installed on this server; install it with `apt install {1}`")]
     NotInstalled(&'static str, &'static str),

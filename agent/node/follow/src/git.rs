@@ -1,4 +1,4 @@
-//! Reads a repository with the host's `git`, and only with the follower's own credentials.
+//! Reads a repository with the host's `git`, and only with the credentials that were made for it.
 
 use std::ffi::OsString;
 use std::fs;
@@ -7,14 +7,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use model::following::Follower;
+use model::following::{Head, Repository, TAGS};
+use orchestrator::following::References;
 use runtime::sandbox::Access;
 use sys::error::at;
 use sys::files::{self, Durable, if_there};
 use sys::root::{Links, Root};
 
+use crate::commit_tree::CommitTree;
 use crate::error::Error;
-use crate::output::{finish, output_of};
+use crate::output::{finish, one_line, output_of};
 use crate::sandbox::{Disk, Program, Server, USER};
 use crate::source::Source;
 
@@ -59,6 +61,11 @@ const KEY: &str = "key";
 const KNOWN_HOSTS: &str = "known_hosts";
 const CREDENTIALS: &str = "credentials";
 
+/// The only reference of a clone. It tells the server which objects the next fetch can leave out.
+const FETCHED: &str = "refs/fetched";
+/// How far back a branch is searched for a commit that can't be fetched by its ID.
+const SEARCHED_COMMITS: u32 = 500;
+
 /// The most bytes of host keys that are kept. They are stored by the managers.
 const MAX_KNOWN_HOSTS_BYTES: u64 = 16 << 10;
 
@@ -83,35 +90,44 @@ impl Trust {
     }
 }
 
-/// The repository of a follower.
+/// A repository on its server.
 pub struct Remote {
     source: Source,
-    /// The home directory of `git` and `ssh`, with the follower's credentials.
+    /// The home directory of `git` and `ssh`, with the repository's credentials.
     home: PathBuf,
     trust: Trust,
 }
 
-/// The directories of a commit. The repository is outside the tree, so that neither an image nor a
-/// site gets it.
-pub(crate) struct Checkout {
-    /// Keeps the objects for the next time.
-    pub(crate) repository: PathBuf,
-    /// Has the files of the commit.
-    pub(crate) tree: PathBuf,
+/// The directories that `git` works in. The clone is outside the tree, so that neither an image nor
+/// a site gets it.
+#[derive(Clone, Copy)]
+struct Checkout<'a> {
+    /// Keeps the objects of all followers of the repository.
+    clone: &'a Path,
+    /// Gets the files of a commit.
+    tree: Option<&'a Path>,
+}
+
+/// A commit that the clone has.
+pub(crate) struct Fetched {
+    /// Its whole ID.
+    pub(crate) id: String,
+    /// The first line of its message.
+    pub(crate) subject: String,
 }
 
 impl Remote {
-    /// Writes the credentials of a follower to `home`, which is a private directory.
-    pub fn open(follower: &Follower, home: &Path, trust: Trust) -> Result<Remote, Error> {
+    /// Writes the credentials of a repository to `home`, which is a private directory.
+    pub fn open(repository: &Repository, home: &Path, trust: Trust) -> Result<Remote, Error> {
         let remote = Remote {
-            source: Source::of(&follower.spec),
+            source: Source::at(&repository.url),
             home: home.to_owned(),
             trust,
         };
 
         for (name, content) in [
-            (KEY, &follower.private_key),
-            (KNOWN_HOSTS, &follower.known_hosts),
+            (KEY, &repository.private_key),
+            (KNOWN_HOSTS, &repository.known_hosts),
             (CREDENTIALS, &remote.source.credentials()),
         ] {
             let path = home.join(name);
@@ -121,7 +137,7 @@ impl Remote {
         Ok(remote)
     }
 
-    /// Returns the file with the follower's private key.
+    /// Returns the file with the repository's private key.
     pub(crate) fn key_file(&self) -> PathBuf {
         self.home.join(KEY)
     }
@@ -134,97 +150,155 @@ impl Remote {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Returns the ID of the commit that the branch refers to.
-    ///
-    /// # Errors
-    /// [`Error::NoBranch`] if the repository can be read, but lacks the branch.
-    pub fn head(&self) -> Result<String, Error> {
-        let branch = self.full_branch();
-        let listing = self.git(
-            &["ls-remote", "--", &self.source.public_url(), &branch],
-            None,
-        )?;
+    /// Returns the branches and tags of the repository.
+    pub fn references(&self) -> Result<References, Error> {
+        let url = self.source.public_url();
+        let listing = self.git(&["ls-remote", "--heads", "--tags", "--", &url], None)?;
 
-        // Git also lists the names that only end like this one.
-        let mut lines = listing.lines().filter_map(|line| line.split_once('\t'));
-        let is_id = |id: &str| {
-            [40, 64].contains(&id.len()) && id.bytes().all(|digit| digit.is_ascii_hexdigit())
-        };
-        match lines.find(|(id, name)| *name == branch && is_id(id)) {
-            Some((id, _)) => Ok(id.to_owned()),
-            None => Err(Error::NoBranch(self.source.branch.clone())),
+        // An annotated tag is followed by a line with its commit, whose name ends with `^{}`.
+        let mut references = References::new();
+        for (id, name) in listing.lines().filter_map(|line| line.split_once('\t')) {
+            if is_whole_id(id) {
+                references.insert(name.trim_end_matches("^{}").to_owned(), id.to_owned());
+            }
         }
+        Ok(references)
     }
 
-    /// Makes the tree of a checkout the files of a commit.
+    /// Brings a commit into a clone, whose lock the caller has. `wanted` is its ID, the beginning
+    /// of that, or the name of a tag. `head` is the newest commit of the follower.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if they exceed the limit of a sandbox. They are removed again then.
-    pub(crate) fn check_out(&self, commit: &str, checkout: &Checkout) -> Result<(), Error> {
-        // A `git` that was killed leaves locks or half a checkout, and earlier commits take room.
-        // Nothing here is anybody's data.
-        if self.can_reuse(checkout)? && self.update(commit, checkout).is_ok() {
-            return Ok(());
+    /// [`Error::TooLarge`] if it exceeds the limit of a sandbox. The clone is removed then.
+    pub(crate) fn fetch(&self, wanted: &str, head: &Head, clone: &Path) -> Result<Fetched, Error> {
+        // A `git` that was killed leaves locks, and earlier commits take room. Nothing here is
+        // anybody's data.
+        if self.can_reuse(clone)? {
+            match self.find_or_fetch(wanted, head, clone) {
+                Err(Error::Program(..) | Error::TooLarge(_)) => {}
+                result => return result,
+            }
         }
-        checkout.remove()?;
 
-        for path in [&checkout.repository, &checkout.tree] {
-            fs::create_dir_all(path).map_err(at(path))?;
-            self.give_to_git(path)?;
-        }
-        let format = if commit.len() == 40 { "sha1" } else { "sha256" };
-        self.git(
-            &["init", "--quiet", "--object-format", format],
-            Some(checkout),
-        )?;
+        self.empty_directory(clone)?;
+        let format = if head.commit.len() == 40 {
+            "sha1"
+        } else {
+            "sha256"
+        };
+        let init = ["init", "--quiet", "--bare", "--object-format", format];
+        self.git(&init, Some(Checkout { clone, tree: None }))?;
 
-        let updated = self.update(commit, checkout);
-        if updated.is_err() {
-            checkout.remove()?;
+        let fetched = self.find_or_fetch(wanted, head, clone);
+        if fetched.is_err() {
+            files::remove_tree(clone).map_err(at(clone))?;
         }
-        updated
+        fetched
+    }
+
+    /// Lists the files of a commit that was [fetched](Self::fetch).
+    pub(crate) fn tree(&self, commit: &str, clone: &Path) -> Result<CommitTree, Error> {
+        let checkout = Checkout { clone, tree: None };
+        let listing = self.git(&["ls-tree", "-r", "-z", commit], Some(checkout))?;
+        Ok(CommitTree::parse(&listing))
+    }
+
+    /// Makes `tree` a directory with the files of a commit that was [fetched](Self::fetch).
+    pub(crate) fn check_out(&self, commit: &str, clone: &Path, tree: &Path) -> Result<(), Error> {
+        self.empty_directory(tree)?;
+        // The index describes another tree, and may be locked by a `git` that was killed.
+        for name in ["index", "index.lock"] {
+            files::remove(&clone.join(name)).map_err(at(clone))?;
+        }
+
+        let checkout = Checkout {
+            clone,
+            tree: Some(tree),
+        };
+        match self.git(&["read-tree", "--reset", "-u", commit], Some(checkout)) {
+            Err(Error::Program(_, complaint)) => Err(Error::InvalidCommit(complaint)),
+            result => result.map(drop),
+        }
     }
 
     /// The settings of a repository can name programs, so root doesn't use that of a sandbox.
-    fn can_reuse(&self, checkout: &Checkout) -> Result<bool, Error> {
-        let path = &checkout.repository;
-        let status = if_there(path.symlink_metadata()).map_err(at(path))?;
+    fn can_reuse(&self, clone: &Path) -> Result<bool, Error> {
+        let status = if_there(clone.symlink_metadata()).map_err(at(clone))?;
         Ok(status.is_some_and(|status| (status.uid() == USER) == (self.trust == Trust::None)))
     }
 
-    fn update(&self, commit: &str, checkout: &Checkout) -> Result<(), Error> {
-        let git = |arguments: &[&str]| self.git(arguments, Some(checkout));
+    fn find_or_fetch(&self, wanted: &str, head: &Head, clone: &Path) -> Result<Fetched, Error> {
+        let checkout = Some(Checkout { clone, tree: None });
         let url = self.source.public_url();
-
-        // Not every server sends a commit by its ID.
-        let fetch = |what: &str| {
-            git(&[
+        let fetch = |source: &str, commits: u32| {
+            let depth = format!("--depth={commits}");
+            let refspec = format!("+{source}:{FETCHED}");
+            let arguments = [
                 "fetch",
                 "--quiet",
                 "--no-tags",
-                "--depth=1",
+                &depth,
                 "--",
                 &url,
-                what,
-            ])
-        };
-        match fetch(commit) {
-            Err(Error::Program(..)) => fetch(&self.full_branch())?,
-            fetched => fetched?,
+                &refspec,
+            ];
+            self.git(&arguments, checkout)
         };
 
-        match git(&["checkout", "--quiet", "--force", "--detach", commit]) {
-            Err(Error::Program(_, complaint)) if is_about_commit(&complaint) => {
-                return Err(Error::InvalidCommit(complaint));
+        if !is_id(wanted) {
+            let tag = format!("{TAGS}{wanted}");
+            if !self.references()?.contains_key(&tag) {
+                return Err(Error::NoCommit(wanted.to_owned()));
             }
-            checked_out => checked_out?,
+            fetch(&tag, 1)?;
+            return self.describe(FETCHED, clone);
+        }
+        if let Ok(known) = self.describe(wanted, clone) {
+            return Ok(known);
+        }
+
+        // No server sends a commit by the beginning of its ID, and not every one by the whole.
+        match is_whole_id(wanted).then(|| fetch(wanted, 1)) {
+            None | Some(Err(Error::Program(..))) => {
+                let commits = if wanted == head.commit {
+                    1
+                } else {
+                    SEARCHED_COMMITS
+                };
+                fetch(&head.reference, commits)?
+            }
+            Some(result) => result?,
         };
-        git(&["clean", "--quiet", "-ffdx"])?;
-        Ok(())
+        self.describe(wanted, clone).map_err(|error| match error {
+            Error::Program(..) => Error::NoCommit(wanted.to_owned()),
+            other => other,
+        })
+    }
+
+    fn describe(&self, revision: &str, clone: &Path) -> Result<Fetched, Error> {
+        let commit = format!("{revision}^{{commit}}");
+        let arguments = ["log", "-1", "--format=%H %<(200,trunc)%s", &commit, "--"];
+        let line = self.git(&arguments, Some(Checkout { clone, tree: None }))?;
+
+        let (id, subject) = line.split_once(' ').unwrap_or_default();
+        if !is_whole_id(id) {
+            return Err(Error::NoCommit(revision.to_owned()));
+        }
+        Ok(Fetched {
+            id: id.to_owned(),
+            subject: console::text::printable(&one_line(subject)),
+        })
+    }
+
+    /// Makes an empty directory for `git`, in place of whatever is there.
+    fn empty_directory(&self, path: &Path) -> Result<(), Error> {
+        files::remove_tree(path).map_err(at(path))?;
+        fs::create_dir_all(path).map_err(at(path))?;
+        self.give_to_git(path)
     }
 
     /// Runs `git`, in a checkout if it has one, and returns its output.
-    fn git(&self, arguments: &[&str], checkout: Option<&Checkout>) -> Result<String, Error> {
+    fn git(&self, arguments: &[&str], checkout: Option<Checkout<'_>>) -> Result<String, Error> {
         if self.trust == Trust::Full {
             let mut command = Command::new("git");
             self.prepare(&mut command, arguments, checkout);
@@ -236,7 +310,7 @@ impl Remote {
         output_of("git", program.run()?)
     }
 
-    fn prepare(&self, command: &mut Command, arguments: &[&str], checkout: Option<&Checkout>) {
+    fn prepare(&self, command: &mut Command, arguments: &[&str], checkout: Option<Checkout<'_>>) {
         command.args(arguments).current_dir(&self.home);
         command
             .env("HOME", &self.home)
@@ -260,22 +334,23 @@ impl Remote {
             command.env(format!("GIT_CONFIG_VALUE_{index}"), value);
         }
 
-        if let Some(Checkout { repository, tree }) = checkout {
-            command.current_dir(tree);
-            command
-                .env("GIT_DIR", repository)
-                .env("GIT_WORK_TREE", tree);
+        if let Some(Checkout { clone, tree }) = checkout {
+            command.env("GIT_DIR", clone);
+            if let Some(tree) = tree {
+                command.current_dir(tree).env("GIT_WORK_TREE", tree);
+            }
         }
     }
 
     /// Returns a sandbox with the credentials, the way to the repository, and a checkout.
-    fn sandbox(&self, checkout: Option<&Checkout>) -> Result<Program, Error> {
+    fn sandbox(&self, checkout: Option<Checkout<'_>>) -> Result<Program, Error> {
         let time = checkout.map_or(QUESTION_TIME, |_| TRANSFER_TIME);
         let mut program = Program::new("git", time).ok_or(Error::NotInstalled("git", "git"))?;
 
         let mut writable = Vec::new();
-        if let Some(Checkout { repository, tree }) = checkout {
-            writable.extend([repository.clone(), tree.clone()]);
+        if let Some(Checkout { clone, tree }) = checkout {
+            writable.push(clone.to_owned());
+            writable.extend(tree.map(Path::to_owned));
         }
         writable.push(self.home.join(KNOWN_HOSTS));
         program.disk = Disk::new(writable)?;
@@ -326,29 +401,15 @@ impl Remote {
         }
         Ok(())
     }
-
-    /// With a short name, Git would prefer a tag.
-    fn full_branch(&self) -> String {
-        format!("refs/heads/{}", self.source.branch)
-    }
 }
 
-impl Checkout {
-    fn remove(&self) -> Result<(), Error> {
-        for path in [&self.repository, &self.tree] {
-            files::remove_tree(path).map_err(at(path))?;
-        }
-        Ok(())
-    }
+/// Whether a text is the ID of a commit, or as much of its beginning as Git usually shows.
+fn is_id(text: &str) -> bool {
+    text.len() >= 7 && text.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
-/// Whether a checkout has failed for what the commit contains. Other failures, such as a full disk,
-/// may pass.
-fn is_about_commit(complaint: &str) -> bool {
-    let complaint = complaint.to_lowercase();
-    ["invalid path", "name too long", "out of memory"]
-        .iter()
-        .any(|words| complaint.contains(words))
+fn is_whole_id(text: &str) -> bool {
+    [40, 64].contains(&text.len()) && is_id(text)
 }
 
 fn first_variable(names: &[&str]) -> Option<OsString> {

@@ -1,20 +1,20 @@
-//! The key of a follower, with which it reads a private repository and decrypts files of SOPS.
+//! The key of a repository, with which its followers read it and decrypt files of SOPS.
 
 use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use model::following::Follower;
+use model::following::Repository;
 use sys::root::{Links, Root};
 
 use crate::error::Error;
 use crate::output::finish;
 
-/// Gives a follower a new ssh key. `name` is that of its application.
+/// Gives a repository a new ssh key. `name` is that of its first application.
 ///
 /// # Errors
 /// [`Error::NotInstalled`] if this host has no `ssh-keygen`.
-pub fn add_key(follower: &mut Follower, name: &str) -> Result<(), Error> {
+pub fn add_key(repository: &mut Repository, name: &str) -> Result<(), Error> {
     let directory = tempfile::tempdir()?;
     let path = directory.path().join("key");
 
@@ -25,7 +25,7 @@ pub fn add_key(follower: &mut Follower, name: &str) -> Result<(), Error> {
 
     let files = Root::at(directory.path(), Links::Refuse)?;
     let read = |name: &str| io::read_to_string(files.open_file(Path::new(name))?);
-    follower.private_key = read("key")?;
-    follower.public_key = read("key.pub")?.trim().to_owned();
+    repository.private_key = read("key")?;
+    repository.public_key = read("key.pub")?.trim().to_owned();
     Ok(())
 }

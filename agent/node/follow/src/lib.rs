@@ -1,17 +1,20 @@
 #![forbid(unsafe_code)]
 //! Follows the branches of Git repositories, and the tags of images.
 //!
-//! A check is a client like any other: it asks what a [branch] or [tag](tags) refers to, and lets
-//! its caller run an ordinary deployment. `orchestrator::following` decides whether one is due.
-//! Checks are started by `minid` on the leader of a cluster.
+//! The `minid` of the leader starts three kinds of work, each as a client like any other. A [check]
+//! asks a repository for its branches and tags, and stores the heads of its followers. A
+//! [deployment] brings one application to its head. The check of [tags] does both for images.
+//! `orchestrator::following` decides what is due.
 //!
 //! An attempt is put into the [`Store`] before it begins. So one that is killed is repeated, also
-//! by another leader, and one that has failed is not.
+//! by another leader, and one whose release has failed is not.
 //!
 //! The authors of a stack's commits have no rights on the host, and neither has its Git server. So
 //! everything that reads what they send runs in a [sandbox].
 
-pub mod branch;
+pub mod check;
+mod commit_tree;
+pub mod deployment;
 mod error;
 mod git;
 mod host_keys;
@@ -27,7 +30,7 @@ pub use error::Error;
 pub use git::{Remote, Trust};
 pub use host_keys::add_host_keys;
 pub use key::add_key;
-pub use output::{Ended, run_logged};
+pub use output::{Ended, one_line, run_logged};
 pub use source::Source;
 pub use store::Store;
 pub use workspace::Workspace;

@@ -1,6 +1,6 @@
 //! Runs programs, and keeps what they say.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -30,23 +30,30 @@ pub struct Ended {
     pub log: String,
 }
 
-/// Runs a `minictl` that deploys, with `input` on its standard input. Returns `None` if a signal
+impl Ended {
+    /// Returns the result of a deployment that could not even be started.
+    pub fn failed(message: &str) -> Ended {
+        Ended {
+            error: Some(one_line(message)),
+            log: format!("{message}\n"),
+        }
+    }
+}
+
+/// Runs a `minictl` that deploys. Returns `None` if a signal
 /// has ended it, such as that of a shutdown.
 ///
 /// Each time that it has been silent for a second, `gives_way` is called with the whole length of
 /// that silence. If it returns true, the deployment is interrupted.
 pub fn run_logged(
     mut command: Command,
-    input: &[u8],
     gives_way: &dyn Fn(Duration) -> bool,
 ) -> io::Result<Option<Ended>> {
     let (output, writer) = io::pipe()?;
-    command.stdin(Stdio::piped());
     command.stdout(writer.try_clone()?).stderr(writer);
     let mut child = command.spawn()?;
     // It holds the other end of the pipe.
     drop(command);
-    child.stdin.take().expect("a pipe").write_all(input)?;
 
     let (sender, chunks) = mpsc::sync_channel(16);
     thread::spawn(move || {
@@ -120,7 +127,7 @@ fn first_error(log: &str) -> Option<String> {
 }
 
 /// Shortens a message for the list of problems.
-pub(crate) fn one_line(message: &str) -> String {
+pub fn one_line(message: &str) -> String {
     let words: Vec<&str> = message.split_whitespace().collect();
     let line = words.join(" ").replace(char::is_control, " ");
     line.chars().take(ERROR_CHARS).collect()
@@ -169,8 +176,8 @@ mod tests {
 
     fn run(script: &str) -> Option<Ended> {
         let mut command = Command::new("sh");
-        command.args(["-c", &format!("cat; {script}")]);
-        run_logged(command, b"input\n", &|_| false).unwrap()
+        command.args(["-c", &format!("echo input; {script}")]);
+        run_logged(command, &|_| false).unwrap()
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::{Component, Path};
 use std::str::FromStr;
 
 use dockerfile::without_password;
-use model::following::FollowerSpec;
+use model::following::{BRANCHES, FollowerSpec, TAGS};
 use url::Url;
 
 use crate::error::Error;
@@ -17,8 +17,8 @@ use crate::sandbox::Server;
 pub struct Source {
     /// Any address that Git accepts, except a relative path.
     pub url: String,
-    /// The name of the branch.
-    pub branch: String,
+    /// The full name of a branch or a tag, or a pattern with one `*`.
+    pub reference: String,
     /// A relative path without `..`; empty for the top.
     pub directory: String,
 }
@@ -27,10 +27,24 @@ impl Source {
     /// Returns the source of a follower.
     pub fn of(spec: &FollowerSpec) -> Source {
         Source {
-            url: spec.url.clone(),
-            branch: spec.branch.clone(),
+            url: spec.repository.clone(),
+            reference: spec.reference.clone(),
             directory: spec.directory.clone(),
         }
+    }
+
+    /// Returns the top of the repository at an address.
+    pub fn at(url: &str) -> Source {
+        Source {
+            url: url.to_owned(),
+            reference: String::new(),
+            directory: String::new(),
+        }
+    }
+
+    /// Whether it stands for several branches, each of which gets a preview.
+    pub fn has_previews(&self) -> bool {
+        self.reference.starts_with(BRANCHES) && self.reference.contains('*')
     }
 
     /// Returns the name that Compose gives to the application of a clone, unless its files have
@@ -95,7 +109,7 @@ impl Source {
     }
 
     /// Returns its address without a login. The user name of ssh is no secret.
-    pub(crate) fn public_url(&self) -> String {
+    pub fn public_url(&self) -> String {
         if self.uses_ssh() {
             self.url.clone()
         } else {
@@ -151,7 +165,9 @@ impl FromStr for Source {
         let (branch, directory) = fragment.split_once(':').unwrap_or((fragment, ""));
 
         let is_url = !url.starts_with('-') && (url.starts_with('/') || url.contains(':'));
-        let is_branch = !branch.is_empty() && !branch.contains(['*', '?', '[', ' ']);
+        let is_branch = !branch.is_empty()
+            && !branch.contains(['?', '[', ' '])
+            && branch.matches('*').count() <= 1;
         let mut parts = Path::new(directory).components();
         if !is_url || !is_branch || !parts.all(|part| matches!(part, Component::Normal(_))) {
             return Err(invalid());
@@ -159,15 +175,34 @@ impl FromStr for Source {
 
         Ok(Source {
             url: url.to_owned(),
-            branch: branch.trim_start_matches("refs/heads/").to_owned(),
+            reference: full_name(branch),
             directory: directory.trim_end_matches('/').to_owned(),
         })
     }
 }
 
+/// Completes the name of a branch, or a pattern. A pattern with a slash, such as
+/// `preview/*`, is one of branches, and any other, such as `v*`, is one of tags.
+fn full_name(name: &str) -> String {
+    if name.starts_with(BRANCHES) || name.starts_with(TAGS) {
+        name.to_owned()
+    } else if name.contains('*') && !name.contains('/') {
+        format!("{TAGS}{name}")
+    } else {
+        format!("{BRANCHES}{name}")
+    }
+}
+
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}#{}", self.public_url(), self.branch)?;
+        let short = self.reference.splitn(3, '/').last();
+        let short = short.filter(|short| full_name(short) == self.reference);
+        write!(
+            f,
+            "{}#{}",
+            self.public_url(),
+            short.unwrap_or(&self.reference)
+        )?;
 
         match self.directory.as_str() {
             "" => Ok(()),
@@ -243,6 +278,9 @@ mod tests {
                 false,
             ),
             ("/srv/shop/.git#main", "shop", false),
+            ("host:shop#v*", "shop", true),
+            ("host:shop#refs/heads/fix-*", "shop", true),
+            ("host:shop#refs/tags/web/v*", "shop", true),
         ] {
             let source: Source = text.parse().unwrap();
             assert_eq!(source.default_name(), name);
@@ -255,7 +293,7 @@ mod tests {
             "host:shop#",
             "shop#main",
             "-o:x#main",
-            "host:shop#ma*",
+            "host:shop#*a*",
             "host:shop#main:../other",
             "host:shop#main:/etc",
         ] {

@@ -56,6 +56,26 @@ impl Store {
         Ok(result.expect("an update that has worked was prepared"))
     }
 
+    /// Removes a follower and those of its previews, and the credentials of a repository that has
+    /// no other. Returns the names of the applications, which stay as they are.
+    ///
+    /// # Errors
+    /// [`Error::NotFollowed`] if there is none with this name.
+    pub fn remove_follower(&self, name: &str) -> Result<Vec<String>, Error> {
+        self.update(|following| {
+            if !following.followers.contains_key(name) {
+                return Err(Error::NotFollowed(name.to_owned()));
+            }
+
+            let removed = following.followers.extract_if(.., |other, follower| {
+                other == name || follower.is_preview_of(name)
+            });
+            let names = removed.map(|(name, _)| name).collect();
+            following.forget_unused_repositories();
+            Ok(names)
+        })
+    }
+
     /// Changes the follower of an application, as [`update`](Self::update) does.
     ///
     /// # Errors

@@ -1,117 +1,131 @@
-//! The directories in which a host checks a branch. They hold nothing that can't be made again.
+//! The directories in which a host reads repositories. They hold nothing that can't be made again.
 //!
 //! ```text
-//! RUN_ROOT/follow/NAME/     credentials, and a lock whose time is that of the last check
-//! DATA_ROOT/follow/NAME/    repository/, and the files of the last commit in tree/NAME/
+//! RUN_ROOT/follow/build.lock             held while a commit is checked out, read and built
+//! RUN_ROOT/follow/ID/lock                held while the clone of a repository is used
+//! RUN_ROOT/follow/ID/USER/               the credentials of its check, or of one deployment
+//! DATA_ROOT/follow/clones/ID/            its clone
+//! DATA_ROOT/follow/checkout/NAME/        the files of the commit that is being built
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
-use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::path::{Path, PathBuf};
 
 use engine::Config;
-use spec::Timestamp;
+use model::following::Following;
+use sha2::{Digest, Sha256};
 use sys::error::at;
-use sys::files::{self, if_there};
+use sys::files;
 use sys::lock::{self, Lock};
 
-use crate::git::Checkout;
-
 const DIRECTORY: &str = "follow";
-/// A workspace that has had no check for so long is removed, for example on a former leader.
-const UNUSED_TIME: Duration = Duration::from_hours(24);
+const CLONES: &str = "clones";
 
-/// The directories of one follower on this host.
+/// The directories of one repository on this host.
 pub struct Workspace {
-    name: String,
+    id: String,
     run: PathBuf,
-    lock_file: PathBuf,
     data: PathBuf,
 }
 
+/// The right to build, which one commit of a host has at a time. Dropping it removes the files.
+pub(crate) struct BuildTurn {
+    /// The directory for the files of the commit, without symbolic links.
+    pub(crate) tree: PathBuf,
+    _lock: Lock,
+}
+
 impl Workspace {
-    /// Names the directories of the application with this name.
-    pub fn of(config: &Config, name: &str) -> Workspace {
+    /// Names the directories of the repository with this address, which has no password.
+    pub fn of(config: &Config, repository: &str) -> Workspace {
+        let digest = Sha256::digest(repository);
+        let id = digest[..8].iter().map(|byte| format!("{byte:02x}"));
+        Workspace::with_id(config, id.collect())
+    }
+
+    fn with_id(config: &Config, id: String) -> Workspace {
         Workspace {
-            name: name.to_owned(),
-            run: config.run_root.join(DIRECTORY).join(name),
-            lock_file: config.run_root.join(DIRECTORY).join(name).join("lock"),
-            data: config.data_root.join(DIRECTORY).join(name),
+            id,
+            run: config.run_root.join(DIRECTORY),
+            data: config.data_root.join(DIRECTORY),
         }
     }
 
-    /// Returns when the last check on this host has begun.
-    fn last_check(&self) -> io::Result<Option<Timestamp>> {
-        let path = &self.lock_file;
-        let modified = if_there(path.metadata().and_then(|status| status.modified()));
-        Ok(modified.map_err(at(path))?.map(Timestamp::from))
-    }
+    /// Removes the clones and credentials of the repositories that are no longer followed, unless
+    /// one is in use.
+    pub fn remove_unused(config: &Config, following: &Following) -> io::Result<()> {
+        let clones = config.data_root.join(DIRECTORY).join(CLONES);
+        let homes = config.run_root.join(DIRECTORY);
+        let mut ids = BTreeSet::from_iter(files::names(&clones).map_err(at(&clones))?);
+        ids.extend(files::names(&homes).map_err(at(&homes))?);
+        for repository in following.repositories.keys() {
+            ids.remove(&Workspace::of(config, repository).id);
+        }
 
-    /// Removes the directories, unless a check is using them.
-    pub fn remove(&self) -> io::Result<()> {
-        if let Some(_lock) = Lock::attempt(self.open_lock()?)? {
-            for path in [&self.data, &self.run] {
-                files::remove_tree(path).map_err(at(path))?;
+        for id in ids.into_iter().filter(|id| !homes.join(id).is_file()) {
+            let paths = [clones.join(&id), homes.join(&id)];
+            if let Some(_lock) = Workspace::with_id(config, id).try_lock_clone()? {
+                for path in &paths {
+                    files::remove_tree(path).map_err(at(path))?;
+                }
             }
         }
         Ok(())
     }
 
-    /// Removes the workspaces of this host that are no longer used.
-    pub fn remove_unused(config: &Config) -> io::Result<()> {
-        let directory = config.data_root.join(DIRECTORY);
-        for name in files::names(&directory).map_err(at(&directory))? {
-            let workspace = Workspace::of(config, &name);
-            if !workspace.data.is_dir() {
-                continue;
-            }
-
-            let used_at = match workspace.last_check()? {
-                Some(time) => time,
-                None => workspace.repository_time()?,
-            };
-            if crate::now() - used_at > UNUSED_TIME {
-                workspace.remove()?;
-            }
-        }
-        Ok(())
+    /// Returns a private directory for the repository's credentials, which is in memory, and waits
+    /// until no earlier process of the same `user` is left.
+    pub(crate) fn home(&self, user: &str) -> io::Result<(PathBuf, Lock)> {
+        let home = std::path::absolute(self.run.join(&self.id).join(user))?;
+        let lock = Lock::wait(open_lock(&home, "lock")?)?;
+        Ok((home, lock))
     }
 
-    /// Waits until no other check of this branch runs on this host.
-    pub(crate) fn begin_check(&self) -> io::Result<Lock> {
-        let file = self.open_lock()?;
-        let lock = Lock::wait(file.try_clone()?)?;
-        file.set_modified(SystemTime::now())?;
-        Ok(lock)
+    /// Returns the path of the clone, which has no symbolic links.
+    pub(crate) fn clone_path(&self) -> io::Result<PathBuf> {
+        Ok(private(&self.data.join(CLONES))?.join(&self.id))
     }
 
-    /// Returns the private directory for the follower's keys, which is in memory.
-    pub(crate) fn home(&self) -> io::Result<PathBuf> {
-        std::path::absolute(&self.run)
+    /// Waits until nobody else uses the clone.
+    pub(crate) fn lock_clone(&self) -> io::Result<Lock> {
+        Lock::wait(open_lock(&self.run.join(&self.id), "lock")?)
     }
 
-    /// Returns the paths of the repository and of its files, which have no symbolic links.
-    pub(crate) fn prepare_checkout(&self) -> io::Result<Checkout> {
-        files::create_private_directory(&self.data).map_err(at(&self.data))?;
-        let data = self.data.canonicalize()?;
+    /// Returns `None` if somebody uses the clone.
+    pub(crate) fn try_lock_clone(&self) -> io::Result<Option<Lock>> {
+        Lock::attempt(open_lock(&self.run.join(&self.id), "lock")?)
+    }
 
-        Ok(Checkout {
-            repository: data.join("repository"),
+    /// Waits until no other commit is being built on this host. `name` is that of the application.
+    pub(crate) fn wait_for_turn(&self, name: &str) -> io::Result<BuildTurn> {
+        let lock = Lock::wait(open_lock(&self.run, "build.lock")?)?;
+
+        // A deployment that was killed has left its files.
+        let checkout = self.data.join("checkout");
+        files::remove_tree(&checkout).map_err(at(&checkout))?;
+        Ok(BuildTurn {
             // Compose names an application after its directory.
-            tree: data.join("tree").join(&self.name),
+            tree: private(&checkout)?.join(name),
+            _lock: lock,
         })
     }
+}
 
-    /// After a reboot, only this says when it was used.
-    fn repository_time(&self) -> io::Result<Timestamp> {
-        let status = if_there(self.data.join("repository").metadata())?;
-        let modified = status.map(|status| status.modified()).transpose()?;
-        Ok(modified.map_or(Timestamp::EPOCH, Timestamp::from))
+impl Drop for BuildTurn {
+    fn drop(&mut self) {
+        // The next turn removes what stays.
+        let _ = files::remove_tree(&self.tree);
     }
+}
 
-    fn open_lock(&self) -> io::Result<File> {
-        files::create_private_directory(&self.run).map_err(at(&self.run))?;
-        lock::open(&self.lock_file).map_err(at(&self.run))
-    }
+/// Creates a directory that only root can enter, and returns its path without symbolic links.
+fn private(directory: &Path) -> io::Result<PathBuf> {
+    files::create_private_directory(directory).map_err(at(directory))?;
+    directory.canonicalize()
+}
+
+fn open_lock(directory: &Path, name: &str) -> io::Result<File> {
+    lock::open(&private(directory)?.join(name)).map_err(at(directory))
 }

@@ -1,15 +1,17 @@
-//! Starts the checks of followed branches and tags while this node leads its cluster.
+//! Starts the checks of followed repositories and tags, and the deployments that follow from them,
+//! while this node leads its cluster.
 //!
-//! Each check is a `minictl` of its own, which may go on to build and deploy. It is killed when
-//! this node stops leading, and the next leader starts it again.
+//! Each is a `minictl` of its own. It is killed when this node stops leading, and the next leader
+//! starts it again.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
+use model::following::Following;
 use orchestrator::author::author_of;
-use orchestrator::following::{TaggedService, next_branch_check};
+use orchestrator::following::{TaggedService, due_work, next_branch_check};
 use spec::Timestamp;
 use store::View;
 use tokio::io::AsyncWriteExt;
@@ -27,37 +29,57 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
 
 /// Runs for as long as the daemon lives.
 pub(crate) async fn check_while_leading(daemon: Daemon) {
-    let mut branches: BTreeMap<String, Job> = BTreeMap::new();
+    let mut repositories = BTreeMap::new();
+    let mut branches = BTreeMap::new();
     let mut tags = Job::default();
     loop {
         sleep(POLL_INTERVAL).await;
         let manager = daemon.manager().ok();
         let Some(leader) = manager.filter(|manager| manager.status().leadership.is_self) else {
+            repositories.clear();
             branches.clear();
             tags = Job::default();
             continue;
         };
 
         let view = leader.replica().view();
-        check_branches(&mut branches, &view, daemon.options());
+        if let Some(following) = view.following() {
+            check_repositories(&mut repositories, following, daemon.options());
+            deploy_branches(&mut branches, following, daemon.options());
+        }
         check_tags(&mut tags, &view, daemon.options()).await;
     }
 }
 
-fn check_branches(jobs: &mut BTreeMap<String, Job>, view: &View, options: &Options) {
-    let Some(following) = view.following() else {
-        return;
-    };
+/// `jobs` has one for each repository, by its address.
+fn check_repositories(jobs: &mut BTreeMap<String, Job>, following: &Following, options: &Options) {
+    jobs.retain(|address, _| following.repositories.contains_key(address));
+
+    let now = SystemTime::now().into();
+    for follower in following.followers.values() {
+        let address = &follower.spec.repository;
+        let job = jobs.entry(address.clone()).or_default();
+        let due = next_branch_check(follower, job.started_at, now);
+        if job.is_free(now) && due.is_some_and(|due| due <= now) {
+            let mut command = minictl(options);
+            job.start(
+                command.args(["check-repository", "--", address]).spawn(),
+                now,
+            );
+        }
+    }
+}
+
+/// `jobs` has one for each follower, by its name.
+fn deploy_branches(jobs: &mut BTreeMap<String, Job>, following: &Following, options: &Options) {
     jobs.retain(|name, _| following.followers.contains_key(name));
 
     let now = SystemTime::now().into();
     for (name, follower) in &following.followers {
         let job = jobs.entry(name.clone()).or_default();
-        let due = next_branch_check(follower, job.started_at, now);
-        if job.is_free(now) && due.is_some_and(|due| due <= now) {
+        if job.is_free(now) && due_work(follower, now).is_some() {
             let mut command = minictl(options);
-            command.args(["check-branch", "--", name]);
-            job.start(command.spawn(), now);
+            job.start(command.args(["deploy-branch", "--", name]).spawn(), now);
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Keeps an empty file for each stack in the run root of a manager.
 //!
-//! Commands that can't ask the daemon look there before they take a name for that of a project: those
-//! of ordinary users, and any while the daemon is stopped. Users can test a name, but not list them.
+//! Commands that can't ask the daemon look there before they take a name for that of a project:
+//! those of ordinary users, and any while the daemon is stopped. Users can test a name, but not
+//! list them.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};

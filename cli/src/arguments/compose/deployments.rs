@@ -1,5 +1,7 @@
 //! The arguments of the verbs of `compose` that are about whole deployments.
 
+use std::path::PathBuf;
+
 use spec::duration::Span;
 
 /// Show what 'up' would change
@@ -83,4 +85,54 @@ pub(crate) struct AdoptArgs {
     /// Send your registry credentials (see minictl login) to the nodes
     #[arg(long)]
     pub(crate) with_registry_auth: bool,
+}
+
+const ENV_HELP: &str = "\
+Examples:
+  minictl env -p shop DB_PASSWORD=swordfish LOG=debug
+  minictl env -p shop --from production.env
+  minictl env -p shop --unset LOG
+  minictl env -p shop
+
+The variables count as the last lines of .env, for a followed branch and for `up` from anywhere.
+They are stored as secrets are, so the list has only their names.";
+
+/// Set, list or remove the variables that the server holds for an application
+#[derive(Debug, clap::Args)]
+#[command(after_help = ENV_HELP)]
+pub(crate) struct EnvArgs {
+    /// Set these variables
+    #[arg(value_name = "NAME=VALUE")]
+    pub(crate) variables: Vec<String>,
+    /// Set the variables of this env file, or of standard input with -
+    #[arg(long, value_name = "FILE")]
+    pub(crate) from: Vec<PathBuf>,
+    /// Remove this variable
+    #[arg(long, value_name = "NAME")]
+    pub(crate) unset: Vec<String>,
+    /// Only store the change, for the next deployment
+    #[arg(long)]
+    pub(crate) no_deploy: bool,
+}
+
+/// Set, list or remove the variables that the server holds for an application
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+#[command(after_help = ENV_HELP)]
+pub(crate) struct TopLevelEnv {
+    #[command(flatten)]
+    pub(crate) args: EnvArgs,
+    #[command(flatten, next_help_heading = "Project options")]
+    pub(crate) project: super::project::ProjectArgs,
+}
+
+impl EnvArgs {
+    /// Returns the paths of the files to read.
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        let files = self.from.iter().map(|file| match file.to_str() {
+            Some("-") => PathBuf::from("/dev/stdin"),
+            _ => file.clone(),
+        });
+        files.collect()
+    }
 }

@@ -40,6 +40,7 @@ pub(crate) struct ComposeArgs {
 pub(crate) enum ComposeCommand {
     Up(UpArgs),
     Down(DownArgs),
+    Env(deployments::EnvArgs),
     Ps(PsArgs),
     Logs(LogsArgs),
     Exec(ExecArgs),

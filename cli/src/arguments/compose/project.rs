@@ -6,7 +6,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ColorChoice, ValueEnum};
 
 /// Options that say which project is meant.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct ProjectArgs {
     /// Read this compose file, or - for standard input; several files are merged (default:
     /// compose.yaml)

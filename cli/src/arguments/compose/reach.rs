@@ -7,7 +7,7 @@ use remote::{FileArgument, Hangup, ProjectFiles, ProjectUse};
 use super::containers::{
     AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, ProcessArgs, RunArgs,
 };
-use super::deployments::{AdoptArgs, DataArgs, HistoryArgs, PlanArgs, RollbackArgs};
+use super::deployments::{AdoptArgs, DataArgs, EnvArgs, HistoryArgs, PlanArgs, RollbackArgs};
 use super::images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
 use super::information::{
     ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs,
@@ -205,6 +205,20 @@ impl ComposeCommand {
                 timeout: Timeout { seconds: _ },
                 services: _,
             }) => selecting(),
+            Self::Env(
+                args @ EnvArgs {
+                    variables: _,
+                    from: _,
+                    unset: _,
+                    no_deploy: _,
+                },
+            ) => {
+                let files = ProjectFiles {
+                    container_env_files: args.paths(),
+                    ..project.files(ProjectUse::Start, &[])
+                };
+                on_application(files).with_logins()
+            }
             Self::Plan(PlanArgs { remove_orphans: _ }) => starting(&[]),
             Self::History(HistoryArgs { format: _ }) => selecting(),
             Self::Rollback(RollbackArgs {

@@ -25,6 +25,7 @@ pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
             Format::Ntfy => alerts::Format::Ntfy,
         }),
         after_ms: args.after,
+        announces: args.deployments,
     };
     let store = Store::new(single::ensure(invocation)?);
     alerts::configure(&store, &settings)?;

@@ -25,6 +25,10 @@ pub(crate) fn status(invocation: &Invocation) -> Outcome {
                 .heartbeat
                 .map_or("none".to_owned(), |heartbeat| heartbeat.to_string()),
         ),
+        (
+            "Deployments:",
+            if stored.announces { "yes" } else { "no" }.to_owned(),
+        ),
         ("Undelivered:", tracker.undelivered().to_string()),
     ];
     for (subject, problems) in &tracker.problems {

@@ -112,8 +112,8 @@ fn find_here(
     })
 }
 
-/// Stops an ordinary user who has forgotten `sudo`: the command would act on a project of that user,
-/// and leave the stack as it is.
+/// Stops an ordinary user who has forgotten `sudo`: the command would act on a project of that
+/// user, and leave the stack as it is.
 fn refuse_stack_of_root(source: &ProjectSource, invocation: &Invocation) -> Result<(), Failure> {
     // Without a name, the command fails with a better message.
     let Ok(name) = source.name() else {

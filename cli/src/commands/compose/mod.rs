@@ -57,8 +57,7 @@ use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use application::{Application, IfMissing, needs_stack};
 use source::ProjectSource;
-pub(crate) use source::REMOVE_ORPHANS;
-pub(crate) use stack::up_from_commit;
+pub(crate) use stack::volumes::remove_everywhere;
 
 impl ComposeCommand {
     /// Whether it follows `--dry-run`, or changes nothing anyway.
@@ -90,9 +89,12 @@ impl ComposeCommand {
             Self::Adopt(_) => None,
             Self::Watch(_) => Some(IfMissing::CreatesProject),
             Self::Up(args) if args.needs_project() => Some(IfMissing::CreatesProject),
-            Self::Up(_) | Self::Create(_) | Self::Run(_) | Self::Scale(_) | Self::Plan(_) => {
-                Some(IfMissing::Creates)
-            }
+            Self::Up(_)
+            | Self::Create(_)
+            | Self::Run(_)
+            | Self::Env(_)
+            | Self::Scale(_)
+            | Self::Plan(_) => Some(IfMissing::Creates),
             _ => Some(IfMissing::FindsNothing),
         }
     }
@@ -143,6 +145,7 @@ fn run_verb(command: ComposeCommand, project: &ProjectSource, invocation: &Invoc
         ComposeCommand::Run(args) => run::run(args, project, invocation),
         ComposeCommand::Restart(args) => restart::restart(&args, project, invocation),
         ComposeCommand::Plan(args) => plan::plan(&args, project, invocation),
+        ComposeCommand::Env(_) => Err(needs_stack("`env`", project)),
         ComposeCommand::History(_) => Err(needs_stack("`compose history`", project)),
         ComposeCommand::Rollback(_) => Err(needs_stack("`compose rollback`", project)),
         ComposeCommand::Adopt(args) => adopt::adopt(&args, project, invocation),

@@ -1,6 +1,7 @@
 //! The options that choose a project, and opening it.
 
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 
 use compose::{Project, Request};
 use console::{print_stderr, warn};
@@ -13,7 +14,7 @@ use crate::failure::{Failure, Outcome, for_each};
 use crate::invocation::Invocation;
 
 /// The variable that stands for `--remove-orphans`.
-pub(crate) const REMOVE_ORPHANS: &str = "COMPOSE_REMOVE_ORPHANS";
+const REMOVE_ORPHANS: &str = "COMPOSE_REMOVE_ORPHANS";
 
 /// The project that a command line means. Its files are read when they are needed.
 pub(super) struct ProjectSource {
@@ -46,6 +47,16 @@ impl ProjectSource {
             caller: caller.clone(),
             request: request.into(),
         }
+    }
+
+    /// Returns the same project, with the variables that its server holds.
+    pub(super) fn with_stored(&self, stored: BTreeMap<String, String>) -> Result<Self, Failure> {
+        let request = compose::with_stored(self.found()?.clone(), stored);
+        Ok(ProjectSource {
+            args: self.args.clone(),
+            caller: self.caller.clone(),
+            request: request.map_err(|error| Failure::of(&error))?.into(),
+        })
     }
 
     /// The files, if there are any, and the variables.

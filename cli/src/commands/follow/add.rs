@@ -7,54 +7,65 @@ use std::time::{Duration, SystemTime};
 
 use console::warn;
 use follow::{Error, Remote, Source, Store, Trust};
-use model::following::{Follower, FollowerSpec};
+use model::following::{Follower, FollowerSpec, PreviewSpec, Repository};
 use orchestrator::following::note_check;
+use orchestrator::following::previews::deploys_differently;
 use project::Runner;
+use registries::reference::Reference;
 
-use super::now::check_and_report;
-use crate::arguments::follow::AddArgs;
+use super::check::names_in_use;
+use super::now::{Request, check_and_report};
+use crate::arguments::follow::{AddArgs, PreviewArgs};
 use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
-    let mut source = read_source(&args, invocation)?;
-    let name = checked_name(args.name.clone().unwrap_or_else(|| source.default_name()))?;
+const DEFAULT_MAX_PREVIEWS: u32 = 5;
+
+pub(super) fn add(args: &AddArgs, invocation: &Invocation) -> Outcome {
+    let mut source = read_source(args, invocation)?;
+    let name = checked_name(match &args.name {
+        Some(name) => name.clone(),
+        None if source.has_previews() => format!("{}-preview", source.default_name()),
+        None => source.default_name(),
+    })?;
+    let spec = follower_spec(args, &source, invocation)?;
     refuse_project(&name, invocation)?;
     let store = Store::new(single::ensure(invocation)?);
 
-    let known = store.load()?.followers.remove(&name);
-    if let Some(earlier) = known.as_ref().map(|known| Source::of(&known.spec)) {
-        if !earlier.is_same(&source) && args.name.is_none() {
-            return Err(Failure::new(format!(
-                "{name} follows {earlier}; to change that, add `--name {name}`, or choose another name"
-            )));
-        }
-        source.keep_login(&earlier);
+    let mut following = store.load()?;
+    if let Some(known) = following.followers.get(&name) {
+        check_change(&name, known, &source, args.name.is_some())?;
+    } else if source.has_previews() && names_in_use(store.client())?.contains(&name) {
+        // All previews would get its variables.
+        return Err(Failure::new(format!(
+            "{name} is the name of an application; give the previews another one with --name"
+        )));
+    }
+    if let Some(other) = &args.previews.data_from {
+        check_data_source(other, &store)?;
     }
 
-    let mut follower = known.unwrap_or_default();
+    let mut repository = following
+        .repositories
+        .remove(&spec.repository)
+        .unwrap_or_default();
+    source.keep_login(&Source::at(&repository.url));
+    repository.url.clone_from(&source.url);
     if args.new_host_key {
-        follower.known_hosts.clear();
+        repository.known_hosts.clear();
     }
-    follower.spec = follower_spec(args, &source)?;
-    if follower.private_key.is_empty() {
-        match follow::add_key(&mut follower, &name) {
+    if repository.private_key.is_empty() {
+        match follow::add_key(&mut repository, &name) {
             Err(Error::NotInstalled(..)) if !source.uses_ssh() => {}
             result => result?,
         }
     }
 
-    let refusal = try_repository(&mut follower, &source)?;
-    note_check(
-        &mut follower.outage,
-        refusal.as_deref(),
-        SystemTime::now().into(),
-    );
-    save(&store, &name, &follower)?;
+    let refusal = try_repository(&mut repository, &source)?;
+    let key = save(&store, &name, &spec, &repository, refusal.as_deref())?;
     print(&format!("{name} follows {source}\n"))?;
 
-    let key = &follower.public_key;
     if let Some(refusal) = refusal {
         print(&format!(
             "Nothing is deployed yet, because the repository can't be read: {refusal}\n\n\
@@ -64,9 +75,49 @@ pub(super) fn add(args: AddArgs, invocation: &Invocation) -> Outcome {
         return Ok(0);
     }
     if !key.is_empty() {
-        print(&format!("Its public key, for ssh and for SOPS: {key}\n"))?;
+        print(&format!(
+            "The repository's public key, for ssh and for SOPS: {key}\n"
+        ))?;
     }
-    check_and_report(&store, &name, false)
+    check_and_report(&store, &name, &Request::default())
+}
+
+/// Fails unless a follower may be given this source.
+fn check_change(
+    name: &str,
+    known: &Follower,
+    source: &Source,
+    is_named: bool,
+) -> Result<(), Failure> {
+    let earlier = Source::of(&known.spec);
+    let advice = if let Some(preview) = &known.preview {
+        format!(
+            "it is a preview, so change the settings of {} with the pattern of its branches",
+            preview.parent
+        )
+    } else if known.makes_previews() != source.has_previews() {
+        "previews need a name of their own, so choose another one with --name".to_owned()
+    } else if earlier.is_same(source) || (is_named && !source.has_previews()) {
+        return Ok(());
+    } else if source.has_previews() {
+        // Otherwise a mistake would remove all previews with their data.
+        format!("choose another name, or first run `minictl follow rm {name}`")
+    } else {
+        format!("to change that, add `--name {name}`, or choose another name")
+    };
+    Err(Failure::new(format!("{name} follows {earlier}; {advice}")))
+}
+
+fn check_data_source(stack: &str, store: &Store) -> Result<(), Failure> {
+    if store.client().find_stack(stack)?.is_none() {
+        return Err(Failure::new(format!(
+            "there is no stack {stack} to copy data from; see `minictl stack ls`"
+        )));
+    }
+    warn(&format!(
+        "anybody who can push such a branch can read all data of {stack}, and so can the visitors of a preview if its code lets them"
+    ));
+    Ok(())
 }
 
 /// Returns the source with its password, and warns of what others can read.
@@ -121,42 +172,100 @@ fn refuse_project(name: &str, invocation: &Invocation) -> Result<(), Failure> {
     Ok(())
 }
 
-fn follower_spec(args: AddArgs, source: &Source) -> Result<FollowerSpec, Failure> {
+fn follower_spec(
+    args: &AddArgs,
+    source: &Source,
+    invocation: &Invocation,
+) -> Result<FollowerSpec, Failure> {
     if args.interval < Duration::from_secs(1) {
         return Err(Failure::new("--interval must be at least 1s"));
     }
     orchestrator::keys::check_allowances(&args.allow).map_err(|error| Failure::of(&error))?;
 
+    let logins = args
+        .logins
+        .iter()
+        .map(|registry| login(registry, invocation));
     Ok(FollowerSpec {
-        url: source.url.clone(),
-        branch: source.branch.clone(),
+        repository: source.public_url(),
+        reference: source.reference.clone(),
         directory: source.directory.clone(),
         is_named: args.name.is_some(),
-        files: args.files,
-        env_files: args.env_files,
+        files: args.files.clone(),
+        env_files: args.env_files.clone(),
         interval_ms: spec::duration::whole_millis(args.interval),
-        allowances: args.allow,
-        quotas: args.quota.into_iter().collect(),
+        allowances: args.allow.clone(),
+        quotas: args.quota.iter().cloned().collect(),
+        logins: logins.collect::<Result<_, _>>()?,
+        previews: preview_spec(&args.previews, source)?,
     })
 }
 
-/// Reads the branch once, and notes the key of an ssh server. If that has answered, but refuses the
-/// follower's key, this returns its words. Any other failure is an error.
-fn try_repository(follower: &mut Follower, source: &Source) -> Result<Option<String>, Failure> {
+/// Returns the name of a registry as references have it, and the caller's login for it.
+fn login(registry: &str, invocation: &Invocation) -> Result<(String, String), Failure> {
+    let image: Reference = format!("{registry}/image")
+        .parse()
+        .map_err(|error| Failure::of(&error))?;
+    let Some(login) = crate::registry::credentials(&image, invocation)? else {
+        return Err(Failure::new(format!(
+            "you have no password for {registry}; run `minictl login {registry}` first"
+        )));
+    };
+    Ok((
+        image.registry().to_owned(),
+        String::from_utf8_lossy(&login.auth).into_owned(),
+    ))
+}
+
+fn preview_spec(args: &PreviewArgs, source: &Source) -> Result<Option<PreviewSpec>, Failure> {
+    if !source.has_previews() {
+        return if *args == PreviewArgs::default() {
+            Ok(None)
+        } else {
+            Err(Failure::new(
+                "the options of previews need a pattern of branches, such as URL#preview/*",
+            ))
+        };
+    }
+
+    let domain = args
+        .domain
+        .as_ref()
+        .map(|domain| domain.trim_start_matches("*.").to_lowercase());
+    if let Some(domain) = &domain {
+        model::http::check_host(domain).map_err(|error| format!("--domain: {error}"))?;
+    }
+    Ok(Some(PreviewSpec {
+        domain,
+        limit: args.max_previews.unwrap_or(DEFAULT_MAX_PREVIEWS),
+        data_from: args.data_from.clone(),
+        decrypts: args.decrypt,
+    }))
+}
+
+/// Reads the repository once, and notes the key of an ssh server. If that has answered, but refuses
+/// the repository's key, this returns its words. Any other failure is an error.
+fn try_repository(repository: &mut Repository, source: &Source) -> Result<Option<String>, Failure> {
     let trust = Trust::for_stack()?;
 
     // It starts without host keys, so that a new one shows that the server has answered.
-    let known_hosts = std::mem::take(&mut follower.known_hosts);
+    let known_hosts = std::mem::take(&mut repository.known_hosts);
     let directory = tempfile::Builder::new()
         .permissions(Permissions::from_mode(0o700))
         .tempdir()?;
-    let remote = Remote::open(follower, directory.path(), trust)?;
-    let head = remote.head();
+    let remote = Remote::open(repository, directory.path(), trust)?;
+    let references = remote.references();
     let shown = remote.known_hosts()?;
-    follower.known_hosts = follow::add_host_keys(&known_hosts, &shown)?;
+    repository.known_hosts = follow::add_host_keys(&known_hosts, &shown)?;
 
-    match head {
-        Ok(_) => Ok(None),
+    match references {
+        // A pattern may well match nothing yet.
+        Ok(known) if source.reference.contains('*') || known.contains_key(&source.reference) => {
+            Ok(None)
+        }
+        Ok(_) => Err(Failure::new(format!(
+            "can't read {source}: the repository has no branch of that name; for a tag, write #refs/tags/NAME"
+        ))),
         Err(Error::Program(_, refusal)) if !shown.is_empty() => Ok(Some(refusal)),
         Err(error @ Error::Program(..))
             if source.local_path().is_some() && trust == Trust::None =>
@@ -174,22 +283,36 @@ fn try_repository(follower: &mut Follower, source: &Source) -> Result<Option<Str
     }
 }
 
-/// Stores the settings and the keys. With new settings, the newest commit is deployed again.
-fn save(store: &Store, name: &str, follower: &Follower) -> Result<(), Error> {
+/// Stores the settings and the credentials, and returns the repository's public key. With new
+/// settings, the newest commit is deployed again.
+fn save(
+    store: &Store,
+    name: &str,
+    spec: &FollowerSpec,
+    repository: &Repository,
+    refusal: Option<&str>,
+) -> Result<String, Error> {
     store.update(|following| {
-        let stored = following.followers.entry(name.to_owned()).or_default();
-        let only_interval = FollowerSpec {
-            interval_ms: follower.spec.interval_ms,
-            ..stored.spec.clone()
-        };
-        stored.forced |= only_interval != follower.spec;
-        stored.requested += 1;
+        let follower = following.followers.entry(name.to_owned()).or_default();
+        if follower.attempt.is_some() && deploys_differently(&follower.spec, spec) {
+            follower.order(None, false);
+        } else {
+            follower.request_check();
+        }
+        follower.spec.clone_from(spec);
+        note_check(&mut follower.outage, refusal, SystemTime::now().into());
+        following.forget_unused_repositories();
 
-        stored.spec.clone_from(&follower.spec);
-        stored.private_key.clone_from(&follower.private_key);
-        stored.public_key.clone_from(&follower.public_key);
-        stored.known_hosts.clone_from(&follower.known_hosts);
-        stored.outage.clone_from(&follower.outage);
-        Ok(())
+        // Another command may have made a key meanwhile, and printed it.
+        let stored = following
+            .repositories
+            .entry(spec.repository.clone())
+            .or_default();
+        if stored.private_key.is_empty() {
+            stored.clone_from(repository);
+        }
+        stored.url.clone_from(&repository.url);
+        stored.known_hosts.clone_from(&repository.known_hosts);
+        Ok(stored.public_key.clone())
     })
 }

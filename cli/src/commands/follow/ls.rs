@@ -1,9 +1,11 @@
 //! `minictl follow ls`.
 
+use std::time::SystemTime;
+
 use console::instant::age;
 use follow::{Source, Store};
-use model::following::Follower;
-use orchestrator::following::AUTOMATIC_UPDATE;
+use model::following::{Follower, TAGS};
+use orchestrator::following::{AUTOMATIC_UPDATE, Work, due_work};
 use serde_json::json;
 
 use crate::arguments::follow::LsArgs;
@@ -17,6 +19,7 @@ const COLUMNS: Columns = Columns {
         ("Source", "SOURCE"),
         ("Interval", "INTERVAL"),
         ("Commit", "COMMIT"),
+        ("Subject", "SUBJECT"),
         ("Status", "STATUS"),
         ("PublicKey", "PUBLIC KEY"),
     ],
@@ -26,8 +29,11 @@ const COLUMNS: Columns = Columns {
 pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
     let store = Store::new(invocation.client()?);
 
+    let following = store.load()?;
+
     let mut rows = Vec::new();
-    for (name, follower) in store.load()?.followers {
+    for (name, follower) in following.followers {
+        let repository = following.repositories.get(&follower.spec.repository);
         let commit = follower.attempt.as_ref().map_or("-", |last| &last.version);
         rows.push(json!({
             "Name": name,
@@ -35,7 +41,8 @@ pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
             "Interval": spec::duration::rough(follower.spec.interval()),
             "Commit": format!("{commit:.7}"),
             "Status": status(&store, &name, &follower)?,
-            "PublicKey": follower.public_key,
+            "Subject": follower.attempt.as_ref().map_or("", |last| &last.subject),
+            "PublicKey": repository.map_or("", |repository| &repository.public_key),
         }));
     }
 
@@ -55,6 +62,17 @@ pub(super) fn status(store: &Store, name: &str, follower: &Follower) -> Result<S
             outage.error
         ));
     }
+    if follower.makes_previews() {
+        let first = follower.omitted.first();
+        return Ok(first.map_or("makes previews".to_owned(), |why| format!("preview {why}")));
+    }
+
+    let is_running = follower.attempt.iter().any(|last| last.ended_at.is_none());
+    match due_work(follower, SystemTime::now().into()) {
+        Some(Work::Remove) => return Ok("being removed with its branch".to_owned()),
+        Some(Work::Ordered(_) | Work::NewHead) if !is_running => return Ok("queued".to_owned()),
+        _ => {}
+    }
     let Some(attempt) = &follower.attempt else {
         return Ok("not checked yet".to_owned());
     };
@@ -62,7 +80,8 @@ pub(super) fn status(store: &Store, name: &str, follower: &Follower) -> Result<S
         return Ok("deploying".to_owned());
     };
     if let Some(error) = &attempt.error {
-        return Ok(format!("failed {} ago: {error}", age(ended_at)));
+        let again = attempt.retry_at.map_or("", |_| ", and will be tried again");
+        return Ok(format!("failed {} ago{again}: {error}", age(ended_at)));
     }
 
     let history = store
@@ -74,7 +93,21 @@ pub(super) fn status(store: &Store, name: &str, follower: &Follower) -> Result<S
         None => "removed by hand, until the next commit".to_owned(),
         // A commit that changes no service has no deployment of its own.
         Some(newest) if newest.meta.created_at <= ended_at || newest.reason == AUTOMATIC_UPDATE => {
-            format!("deployed {} ago", age(ended_at))
+            let mut status = format!("deployed {} ago", age(ended_at));
+            let head = follower.handled.as_ref();
+            if attempt.is_chosen {
+                status += ", chosen by hand until the next commit";
+            } else if let Some(tag) = head.and_then(|head| head.reference.strip_prefix(TAGS)) {
+                status += &format!(" as {tag}");
+            }
+            if let Some(host) = follower
+                .preview
+                .as_ref()
+                .and_then(|preview| preview.host.as_ref())
+            {
+                status += &format!(" as {host}");
+            }
+            status
         }
         Some(newest) if newest.rollback_to.is_some() => {
             "rolled back by hand, until the next commit".to_owned()

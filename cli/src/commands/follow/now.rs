@@ -1,11 +1,12 @@
 //! `minictl follow now`.
 
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use console::print_stderr;
-use follow::Store;
-use model::following::Follower;
+use console::{print_stderr, warn};
+use follow::{Error, Store};
+use model::following::{Follower, Following};
+use orchestrator::following::{Work, due_work};
 
 use super::ls::status;
 use crate::arguments::follow::NowArgs;
@@ -14,87 +15,197 @@ use crate::invocation::Invocation;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) fn now(args: &NowArgs, invocation: &Invocation) -> Outcome {
-    let store = Store::new(invocation.client()?);
-    check_and_report(&store, &args.name, args.force)
+/// What is asked of a follower.
+#[derive(Clone, Default)]
+pub(crate) struct Request {
+    /// Whether it deploys even if nothing has changed.
+    pub(crate) is_forced: bool,
+    /// The commit to deploy then, if that is not the newest.
+    pub(crate) commit: Option<String>,
+    /// Whether a warning about data doesn't stop that.
+    pub(crate) ignores_warnings: bool,
 }
 
-/// Has a branch checked, and prints what has become of its newest commit.
-pub(super) fn check_and_report(store: &Store, name: &str, force: bool) -> Outcome {
-    let before = store.follower(name)?;
-    refuse_paused(name, &before)?;
-    let request = store.update_follower(name, |follower| {
-        follower.forced |= force;
-        follower.requested += 1;
-        follower.requested
-    })?;
-
-    let follower = wait_for_leader(store, name, request, &before)?;
-
-    if let Some(outage) = &follower.outage {
-        return Err(format!("can't read the repository of {name}: {}", outage.error).into());
-    }
-    let Some(attempt) = follower
-        .attempt
-        .as_ref()
-        .filter(|attempt| attempt.ended_at.is_some())
-    else {
-        return Err(format!("the deployment of {name} was interrupted; try again").into());
+pub(super) fn now(args: &NowArgs, invocation: &Invocation) -> Outcome {
+    let store = Store::new(invocation.client()?);
+    let request = Request {
+        is_forced: args.force || args.commit.is_some() || args.ignore_warnings,
+        commit: args.commit.clone(),
+        ignores_warnings: args.ignore_warnings,
     };
-    if attempt.error.is_some() {
+    check_and_report(&store, &args.name, &request)
+}
+
+/// Has a repository checked, and prints what has become of the commit of an application, or of
+/// those of all previews that the follower with this name makes.
+pub(crate) fn check_and_report(store: &Store, name: &str, request: &Request) -> Outcome {
+    let before = store.load()?;
+    let asked = find(&before, name)?;
+    if asked.makes_previews() && request.commit.is_some() {
         return Err(Failure::new(format!(
-            "commit {:.7} of {name} has failed; see `minictl follow logs {name}`, then push a fix, or try it again with --force",
-            attempt.version
+            "{name} makes previews; name one of them for --commit"
         )));
     }
 
-    let status = status(store, name, &follower)?;
-    print(&format!(
-        "{name}: commit {:.7}: {status}\n",
-        attempt.version
-    ))?;
-    Ok(0)
+    let number = store.update(|following| {
+        for (_, follower) in following
+            .followers
+            .iter_mut()
+            .filter(|(other, follower)| is_meant(name, other, follower))
+        {
+            ask(follower, request);
+        }
+        let follower = following.followers.get(name);
+        Ok(follower
+            .ok_or_else(|| Error::NotFollowed(name.to_owned()))?
+            .requested)
+    })?;
+    let after = wait_for_leader(store, name, number)?;
+    let Some(follower) = after.followers.get(name) else {
+        print(&format!("{name}: removed with its branch\n"))?;
+        return Ok(0);
+    };
+    if let Some(outage) = &follower.outage {
+        return Err(format!("can't read the repository of {name}: {}", outage.error).into());
+    }
+
+    let mut code = 0;
+    for (other, follower) in &after.followers {
+        if is_meant(name, other, follower) && !follower.makes_previews() {
+            let reported = report(store, other, follower, before.followers.get(other));
+            code = code.max(reported.unwrap_or_else(Failure::report));
+        }
+    }
+    // Its error was seen, and it must not be deployed by surprise when it can be.
+    if request.commit.is_some() && code != 0 {
+        store.update_follower(name, Follower::forget_failure)?;
+    }
+    for omitted in &follower.omitted {
+        warn(&format!("preview {omitted}"));
+    }
+    Ok(code)
 }
 
-/// Waits until the leader has answered the request with this number, and prints the log of a
-/// deployment that has ended since the follower was as `before`.
-fn wait_for_leader(
-    store: &Store,
-    name: &str,
-    request: u64,
-    before: &Follower,
-) -> Result<Follower, Failure> {
-    let mut announced = None;
-    loop {
-        let follower = store.follower(name)?;
-        refuse_paused(name, &follower)?;
-        let attempt = follower.attempt.as_ref();
+fn find<'a>(following: &'a Following, name: &str) -> Result<&'a Follower, Failure> {
+    match following.followers.get(name) {
+        None => Err(Error::NotFollowed(name.to_owned()).into()),
+        Some(follower) if follower.paused => {
+            Err(format!("{name} is paused; continue with `minictl follow resume {name}`").into())
+        }
+        Some(follower) => Ok(follower),
+    }
+}
 
-        if follower.answered >= request {
-            if let Some(attempt) = attempt.filter(|_| follower.attempt != before.attempt) {
-                print_stderr(&attempt.log);
-            }
-            return Ok(follower);
+/// Whether the follower `other` is the one with this `name`, or one of its previews.
+fn is_meant(name: &str, other: &str, follower: &Follower) -> bool {
+    other == name || follower.is_preview_of(name)
+}
+
+fn ask(follower: &mut Follower, request: &Request) {
+    if request.is_forced && !follower.makes_previews() {
+        follower.order(request.commit.clone(), request.ignores_warnings);
+        return;
+    }
+
+    follower.request_check();
+    // A commit that waits for its next try gets it now, also if the leader's clock is behind.
+    if let Some(last) = follower
+        .attempt
+        .as_mut()
+        .filter(|last| last.retry_at.is_some())
+    {
+        last.retry_at = last.ended_at;
+    }
+}
+
+/// Waits until the leader has answered the request with this number, and has done all that was due.
+fn wait_for_leader(store: &Store, name: &str, request: u64) -> Result<Following, Failure> {
+    let mut announced = Vec::new();
+    loop {
+        let following = store.load()?;
+        if !following.followers.contains_key(name) {
+            return Ok(following);
         }
 
-        if let Some(running) = attempt.filter(|attempt| attempt.ended_at.is_none())
-            && announced.as_ref() != Some(&running.version)
-        {
-            print_stderr(&format!(
-                "The leader deploys commit {:.7}\n",
-                running.version
-            ));
-            announced = Some(running.version.clone());
+        let mut is_done = find(&following, name)?.answered >= request;
+        for (other, follower) in &following.followers {
+            if !is_meant(name, other, follower) {
+                continue;
+            }
+            is_done &= !is_busy(follower);
+
+            if let Some(running) = follower
+                .attempt
+                .as_ref()
+                .filter(|last| last.ended_at.is_none())
+                && !announced.contains(&running.version)
+            {
+                print_stderr(&format!(
+                    "The leader deploys commit {:.7}\n",
+                    running.version
+                ));
+                announced.push(running.version.clone());
+            }
+        }
+
+        if is_done {
+            return Ok(following);
         }
         sleep(POLL_INTERVAL);
     }
 }
 
-fn refuse_paused(name: &str, follower: &Follower) -> Result<(), Failure> {
-    if follower.paused {
+/// A removal that keeps failing doesn't count.
+fn is_busy(follower: &Follower) -> bool {
+    let error = follower
+        .attempt
+        .as_ref()
+        .and_then(|last| last.error.as_ref());
+    match due_work(follower, SystemTime::now().into()) {
+        // What is due is only known after the check.
+        None => !follower.paused && follower.answered < follower.requested,
+        Some(Work::Remove) => {
+            !error.is_some_and(|error| error.starts_with(super::preview::REMOVAL))
+        }
+        Some(Work::Ordered(_) | Work::NewHead | Work::Again) => true,
+    }
+}
+
+/// Prints the state of a follower, and the log of a deployment that has ended since it was as
+/// `before`.
+fn report(store: &Store, name: &str, follower: &Follower, before: Option<&Follower>) -> Outcome {
+    let ended = follower
+        .attempt
+        .as_ref()
+        .filter(|last| last.ended_at.is_some());
+    let Some(attempt) = ended else {
         return Err(
             format!("{name} is paused; continue with `minictl follow resume {name}`").into(),
         );
+    };
+    if before.is_none_or(|before| before.attempt != follower.attempt) {
+        print_stderr(&attempt.log);
     }
-    Ok(())
+
+    let commit = &attempt.version;
+    match (&attempt.error, attempt.retry_at) {
+        (None, _) => {}
+        (Some(_), Some(_)) if attempt.is_chosen => {
+            return Err(Failure::new(format!("{name} stays as it is")));
+        }
+        (Some(_), Some(_)) => {
+            return Err(Failure::new(format!(
+                "commit {commit:.7} of {name} has failed before it changed anything, and will be tried again; see `minictl follow logs {name}`"
+            )));
+        }
+        (Some(_), None) => {
+            return Err(Failure::new(format!(
+                "commit {commit:.7} of {name} has failed; see `minictl follow logs {name}`, then push a fix, or try it again with --force"
+            )));
+        }
+    }
+
+    let status = status(store, name, follower)?;
+    print(&format!("{name}: commit {commit:.7}: {status}\n"))?;
+    Ok(0)
 }

@@ -2,7 +2,6 @@
 
 mod backup;
 mod check_alerts;
-mod check_branch;
 mod cleanup;
 mod debug;
 mod dial_stdio;
@@ -30,9 +29,18 @@ use crate::invocation::Invocation;
 pub(crate) enum InternalCommand {
     /// Check the cluster once, and send the alerts that are due
     CheckAlerts,
-    CheckBranch(check_branch::Args),
+    /// Look for new commits in a followed repository
+    CheckRepository {
+        /// Its address
+        address: String,
+    },
     /// Check the tags of the cluster's services that are named on standard input
     CheckTags,
+    /// Deploy the commit that is due for an application that follows a branch
+    DeployBranch {
+        /// Name of the application
+        name: String,
+    },
     /// Deploy the commit that is described on standard input
     DeployCommit,
     /// Load the compose files of a commit in a sandbox, for the process on standard input
@@ -62,7 +70,8 @@ pub(crate) enum InternalCommand {
 pub(crate) fn perform(command: InternalCommand, invocation: &Invocation) -> Outcome {
     match command {
         InternalCommand::CheckAlerts => check_alerts::check(invocation),
-        InternalCommand::CheckBranch(args) => check_branch::check(&args, invocation),
+        InternalCommand::CheckRepository { address } => follow::check::check(&address, invocation),
+        InternalCommand::DeployBranch { name } => follow::deploy::deploy(&name, invocation),
         InternalCommand::CheckTags => follow::tags::check(invocation),
         InternalCommand::Cleanup(args) => cleanup::cleanup(args, invocation),
         InternalCommand::Debug(args) => debug::debug(args, invocation),

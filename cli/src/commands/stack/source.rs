@@ -1,11 +1,14 @@
 //! Options that choose the compose files, and loading them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use api::v1::{DeployStackReply, DeployStackRequest, GetStackRequest, PrepareReleaseRequest};
+use api::v1::{
+    DeployStackReply, DeployStackRequest, GetStackRequest, GetVariablesRequest,
+    PrepareReleaseRequest,
+};
 use client::Client;
 use compose::Request;
 use console::{print_stderr, warn};
@@ -147,6 +150,23 @@ impl FileArgs {
     }
 }
 
+/// Returns the variables that the cluster holds for a stack. A host without a cluster has none, and
+/// a read-only key may not see them.
+pub(crate) fn stored_variables(
+    client: &Client,
+    stack: &str,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let stack = stack.to_owned();
+    match client.get_variables(GetVariablesRequest { stack }) {
+        Ok(variables) => Ok(variables.values.into_iter().collect()),
+        // A deployment fails for the same reason, after the files are checked.
+        Err(error) if error.is(Code::PermissionDenied) || error.is(Code::FailedPrecondition) => {
+            Ok(BTreeMap::new())
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Loads a stack from its files and prints warnings.
 pub(crate) fn load(request: &Request) -> Result<compose::Loaded, Failure> {
     let loaded = compose::load(request).map_err(|error| Failure::of(&error))?;
@@ -191,6 +211,9 @@ impl DeployArgs {
     /// Loads the files that the command line names.
     pub(super) fn load(&self, invocation: &Invocation) -> Result<StackFiles, Failure> {
         let request = self.files.request(&invocation.caller)?;
+        let stored = stored_variables(&invocation.client()?, &request.stack)?;
+        let request = compose::with_stored(request, stored).map_err(|error| Failure::of(&error))?;
+
         let loaded = load(&request)?;
         Ok(StackFiles::new(loaded.stack, loaded.sources, &request))
     }

@@ -10,7 +10,7 @@ use compose::Request;
 use remote::{Caller, compose_files};
 use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process};
 
-use crate::commands::follow::check::Job;
+use crate::commands::follow::job::{Channel, Job};
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Global;
 
@@ -18,10 +18,10 @@ use crate::invocation::Global;
 const NICENESS: i32 = 10;
 
 pub(super) fn deploy(global: Global) -> Outcome {
-    let job: Job = serde_json::from_reader(io::stdin()).map_err(io::Error::from)?;
+    let (mut channel, job) = Channel::connect()?;
     become_background_work()?;
 
-    stack::deploy(&job, global)
+    stack::deploy(&job, &mut channel, global)
 }
 
 /// Ends with the check that has started it, and has none of the daemon's protections.
@@ -39,7 +39,7 @@ fn followed_directory(job: &Job, tree: &Path) -> Result<PathBuf, Failure> {
     let directory = tree.join(&job.directory);
     if !directory.is_dir() {
         return Err(Failure::new(
-            "this commit doesn't have the followed directory",
+            "this commit doesn't have the followed directory; commit it again, or type `minictl follow add` with its new name and --name",
         ));
     }
     Ok(directory)

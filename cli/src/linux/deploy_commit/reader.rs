@@ -9,8 +9,7 @@ use remote::StackFiles;
 use remote::reader::Parent;
 
 use super::{find_files, followed_directory};
-use crate::commands::compose::REMOVE_ORPHANS;
-use crate::commands::follow::check::Job;
+use crate::commands::follow::job::Job;
 use crate::failure::{Failure, Outcome};
 
 /// Its standard input is the connection to its parent.
@@ -20,37 +19,38 @@ pub(crate) fn read() -> Outcome {
 
     let tree = follow::sandbox::enter_checkout(&job.tree)?;
     std::env::set_current_dir(followed_directory(&job, &tree)?)?;
-    if tree.join(".gitmodules").is_file() {
-        return Err(Failure::new(
-            "a followed stack can't have submodules; remove them, or deploy with a key from CI",
-        ));
-    }
+
+    let mut variables = job.variables.clone();
+    variables.extend(job.of_commit.clone());
+    // Compose files often mount `${PWD}/x`. With this, it is a file of the commit.
+    variables.insert("PWD".to_owned(), ".".to_owned());
+    let caller = parent.caller(variables);
 
     let request = compose::Request {
         dialect: compose::Dialect::Compose,
-        ..find_files(&job, &parent.caller())?
+        stored: job.variables.clone(),
+        ..find_files(&job, &caller)?
     };
-    let loaded = compose::load(&request).map_err(|error| explain(&error, &tree))?;
+    let loaded = compose::load(&request).map_err(|error| explain(&error, &job, &tree))?;
     for warning in &loaded.warnings {
         console::warn(&with_relative_paths(warning, &tree));
     }
 
-    let mut files = StackFiles::new(loaded.stack, loaded.sources, &request);
-    files.stack.prune = request.is_on(REMOVE_ORPHANS);
-
-    parent.hand_over(files)?;
+    let files = StackFiles::new(loaded.stack, loaded.sources, &request);
+    parent.hand_over(files, &caller, &tree, &job.of_commit)?;
     Ok(0)
 }
 
 /// A file that is missing here may well exist on the host, or in its author's clone.
-fn explain(error: &compose::Error, tree: &Path) -> Failure {
+fn explain(error: &compose::Error, job: &Job, tree: &Path) -> Failure {
+    let owner = job.preview_of.as_ref().unwrap_or(&job.name);
     let cause = sys::error::root(error).downcast_ref::<io::Error>();
     let message = if cause.is_some_and(|cause| cause.kind() == io::ErrorKind::NotFound) {
         format!(
-            "{error}\nA followed stack has only the files that are committed to its repository, and no link leads out of it."
+            "{error}\nA followed stack has only the files that are committed to its repository, and no link leads out of it. For .env, run `minictl env -p {owner} --from .env`; commit any other file."
         )
     } else {
-        sys::error::chain(error)
+        sys::error::chain(error).replace("env -p APPLICATION", &format!("env -p {owner}"))
     };
     Failure::new(with_relative_paths(&message, tree))
 }

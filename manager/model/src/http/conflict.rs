@@ -106,6 +106,17 @@ impl Site {
         }
     }
 
+    /// Returns the address at which a browser finds it; `None` if it has no single host name.
+    pub fn url(&self) -> Option<String> {
+        let name = self.name();
+        let scheme = if self.tls_port().is_some() {
+            "https"
+        } else {
+            "http"
+        };
+        (!name.starts_with('*')).then(|| format!("{scheme}://{name}"))
+    }
+
     /// The port to which plain requests are redirected.
     pub fn tls_port(&self) -> Option<u16> {
         let mut ports = self

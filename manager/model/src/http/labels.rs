@@ -59,6 +59,11 @@ pub fn label(index: usize, key: &str) -> String {
     }
 }
 
+/// Whether a key of a site only makes sense with that site's own host names.
+pub fn is_of_host_name(key: &str) -> bool {
+    [CERTIFICATE, KEY, "redirect-from"].contains(&key)
+}
+
 /// Returns the index of the site and the key that a label is about; `None` if it is not ours.
 pub fn split_label(label: &str) -> Option<(usize, &str)> {
     let rest = label.strip_prefix(PREFIX)?;

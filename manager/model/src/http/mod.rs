@@ -14,7 +14,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use conflict::{Conflict, Site};
-pub use labels::{KEYS, PREFIX, keep_secrets, label, names_secret, rules, secrets, split_label};
+pub use labels::{
+    KEYS, PREFIX, is_of_host_name, keep_secrets, label, names_secret, rules, secrets, split_label,
+};
 pub use maintenance::{InvalidPage, Maintenance, has_maintenance_page, with_maintenance};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
 pub use page::{Page, PageBody, Shortfall};

@@ -28,6 +28,7 @@ mod global_jobs;
 mod location;
 mod moves;
 mod project_files;
+mod replaced;
 mod storage;
 mod users;
 mod writers;
@@ -57,6 +58,8 @@ pub use location::{kept_by_drain, wait_of};
 pub use moves::{MoveError, SlotMove, move_slot};
 pub use project_files::nodes_with_files;
 pub(crate) use project_files::{check_renamed, node_of_folder};
+pub use replaced::unused_volumes;
+pub(crate) use replaced::{replaced_by_empty, unshared_folders};
 pub(crate) use storage::sources;
 pub use storage::{has_unclaimed_volume, mounted_paths, new_sources, report};
 pub(crate) use users::{

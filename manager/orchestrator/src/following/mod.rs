@@ -2,21 +2,30 @@
 //! images of a tag.
 //!
 //! What a branch or a tag refers to is compared with the last *attempt*, never with what runs. So a
-//! version that has failed is not tried again, and a rollback stays until the next version.
+//! version whose release has failed is not tried again, and a rollback stays until the next
+//! version.
 
+#[cfg(test)]
+mod branch_tests;
+mod branches;
+pub mod previews;
 mod problems;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-use model::following::{DeployAttempt, Follower, Outage, TagCheck};
+use model::following::{DeployAttempt, Outage, TagCheck};
 use model::image::CLUSTER_PREFIX;
 use model::pinning::{repository, tagged};
 use model::{Service, ServiceSpec};
 use spec::Timestamp;
 
-pub use problems::{author_problem, branch_problems, tag_problems};
+pub use branches::{
+    Check, References, Work, begin_attempt, due_work, inputs_to_skip, newest_match,
+    next_branch_check, note_attempt, note_references, plan_retry, skip_head,
+};
+pub use problems::{author_problem, branch_problems, left_over, tag_problems};
 
 /// The reason that the history shows for the deployment of a tag's newer image.
 pub const AUTOMATIC_UPDATE: &str = "automatic update";
@@ -72,22 +81,6 @@ pub fn note_check(outage: &mut Option<Outage>, error: Option<&str>, now: Timesta
                 error: error.to_owned(),
             });
         }
-    }
-}
-
-/// Returns when a branch is to be checked; `None` while it is paused.
-pub fn next_branch_check(
-    follower: &Follower,
-    last_check: Option<Timestamp>,
-    now: Timestamp,
-) -> Option<Timestamp> {
-    match last_check {
-        _ if follower.paused => None,
-        // The clock may have been set back.
-        Some(last) if last <= now && follower.requested == follower.answered => {
-            Some(last + follower.spec.interval())
-        }
-        _ => Some(now),
     }
 }
 

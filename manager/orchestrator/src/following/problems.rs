@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use diagnosis::{Advice, Kind, Problem, Subject};
+use model::Volume;
 use model::following::{Follower, TagCheck};
 use spec::Timestamp;
 
@@ -35,14 +36,32 @@ pub fn branch_problems(
             "commit {:.7} of {name} has failed: {error}",
             attempt.version
         );
-        let advice = Advice::text(format!(
-            "see its log with `minictl follow logs {name}`; push a fix, or try it again with `minictl follow now --force {name}`"
+        let advice = Advice::text(match attempt.retry_at {
+            Some(time) => format!(
+                "see its log with `minictl follow logs {name}`; it is tried again at {time:.0}, or with `minictl follow now {name}`"
+            ),
+            None => format!(
+                "see its log with `minictl follow logs {name}`; push a fix, or try it again with `minictl follow now --force {name}`"
+            ),
+        });
+        // A broken preview is its author's work in progress, and no reason to wake anybody.
+        let kind = match &follower.preview {
+            Some(preview) if !preview.is_removed => Kind::Detail,
+            _ => Kind::Follow,
+        };
+        problems.push(Problem::new(subject.clone(), kind, cause).with_advice(advice));
+    }
+    for cause in &follower.omitted {
+        problems.push(Problem::new(
+            subject.clone(),
+            Kind::Detail,
+            format!("preview {cause}"),
         ));
-        problems.push(Problem::new(subject.clone(), Kind::Follow, cause).with_advice(advice));
     }
 
     let tolerated = follower.spec.interval().saturating_mul(TOLERATED_CHECKS);
     if let Some(outage) = &follower.outage
+        && follower.preview.is_none()
         && now - outage.since >= tolerated
     {
         let cause = format!(
@@ -55,6 +74,17 @@ pub fn branch_problems(
         problems.push(Problem::new(subject.clone(), Kind::Follow, cause).with_advice(advice));
     }
     problems
+}
+
+/// Returns the note about a volume that a commit has left behind. Nobody has read its warning.
+pub fn left_over(application: &str, volume: &Volume) -> Problem {
+    let Volume {
+        name, node_name, ..
+    } = volume;
+    let cause = format!("{application} no longer uses volume {name} on {node_name}");
+    let command = format!("minictl volume rm --node {node_name} {name}");
+    let advice = Advice::run("if you don't need its data, remove it with {}", command);
+    Problem::new(Subject::Cluster, Kind::Detail, cause).with_advice(advice)
 }
 
 /// Returns the problem of a service whose automatic updates have ended with their author.

@@ -1,5 +1,5 @@
 use diagnosis::{Kind, Subject};
-use model::following::FollowerSpec;
+use model::following::{Follower, FollowerSpec};
 
 use super::*;
 

@@ -399,7 +399,16 @@ fn allows(key: &DeployKey, allowance: &str) -> bool {
         Some(("image", name)) => Some(format!("push={name}")),
         _ => None,
     };
-    key.allowances
-        .iter()
-        .any(|allowed| allowed == allowance || Some(allowed) == wider.as_ref())
+
+    key.allowances.iter().any(|allowed| {
+        allowed == allowance || Some(allowed) == wider.as_ref() || is_in_domain(allowance, allowed)
+    })
+}
+
+/// Whether `needed` is for a host name below the domain of an allowance such as
+/// `host=.example.org`.
+fn is_in_domain(needed: &str, allowed: &str) -> bool {
+    let domain = allowed.strip_prefix("host=");
+    let domain = domain.filter(|domain| domain.starts_with('.'));
+    needed.starts_with("host=") && domain.is_some_and(|domain| needed.ends_with(domain))
 }

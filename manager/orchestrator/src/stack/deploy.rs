@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Config, Deployment, DeploymentOutcome, Network, PortSpec, Release, ReleaseSnapshot, Secret,
-    Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
+    Config, DataWarnings, Deployment, DeploymentOutcome, Network, PortSpec, Release,
+    ReleaseSnapshot, Secret, Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
 };
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use super::naming::{labelled, shortened};
 use super::release::{members, probe_tasks};
-use super::validate::{check_name, check_names, check_no_project, check_ports};
+use super::validate::{check_name, check_names, check_no_project, check_ports, check_unwatched};
 use super::{
     ChangeKind, DeploymentPlan, PlannedChange, StackError, dependencies, feasible, history, hooks,
     lifecycle, node_bound, objects, outcome, records, selection, waves,
@@ -136,8 +136,13 @@ pub(super) fn run(
         .collect();
     dependencies::check_owners(view, &spec, &orphans)?;
     data::check_orphans(view, &spec.services, orphans.iter().copied())
-        .and_then(|()| data::check_renamed(view, &spec, &orphans))
         .map_err(|why| StackError::Service(why.to_string()))?;
+    // The author of a commit can't move data, so `check_unwatched` judges that case for a follower.
+    if spec.data_warnings() == DataWarnings::Shown {
+        data::check_renamed(view, &spec, &orphans)
+            .map_err(|why| StackError::Service(why.to_string()))?;
+    }
+    draft.warnings.extend(data::unshared_folders(view, &spec));
 
     if let Origin::Kept { restores, .. } = origin {
         for (snapshot, loss) in restores {
@@ -175,7 +180,10 @@ pub(super) fn run(
         draft.warnings.extend(warnings);
     }
 
+    check_unwatched(view, &spec, &draft.changes)?;
+
     let removals = draft.take_away(&gone, &spec);
+
     draft
         .warnings
         .extend(data::abandoned(view, &gone, &spec.services));

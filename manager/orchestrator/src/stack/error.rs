@@ -49,6 +49,17 @@ pub enum StackError {
         "a deploy key can't keep the stacks `{0}` and `{1}` apart, because their objects can have the same names; use `-` instead of `_` in the longer name"
     )]
     Overlap(String, String),
+    /// Nobody would read these warnings about data.
+    #[error(
+        "nothing was changed, to protect your data: {}\nIf that is intended, run `minictl follow now --ignore-warnings {stack}`.",
+        .warnings.join("; ")
+    )]
+    Unwatched {
+        /// The name of the stack.
+        stack: String,
+        /// The warnings.
+        warnings: Vec<String>,
+    },
     /// A node has a project with the name of a new stack.
     #[error(
         "`{name}` is a project on {node}, and an application can't run as a project and as a stack; update it there with `minictl up`, or make it a stack there with `minictl compose adopt`"

@@ -283,6 +283,7 @@ pub(super) fn kept(spec: &StackSpec) -> StackSpec {
         keeps_existing: false,
         monitor_ms: None,
         rolls_like_swarm: false,
+        data_warnings: model::DataWarnings::default().into(),
         ..spec.clone()
     };
     for secret in &mut kept.secrets {

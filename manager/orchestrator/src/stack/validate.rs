@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::StackSpec;
-use store::View;
+use model::{DataWarnings, StackSpec};
+use store::{Change, View};
 
 use super::StackError;
-use crate::allocator;
+use crate::{allocator, data, volumes};
 
 /// Refuses a new stack with the name of a project that a node runs by itself.
 pub(super) fn check_no_project(view: &View, name: &str) -> Result<(), StackError> {
@@ -20,6 +20,33 @@ pub(super) fn check_no_project(view: &View, name: &str) -> Result<(), StackError
         }
     }
     Ok(())
+}
+
+/// Refuses a deployment with these `changes` if nobody would read its warnings about data. Data
+/// that is only left behind is no reason: it stays, and `doctor` names it.
+pub(super) fn check_unwatched(
+    view: &View,
+    spec: &StackSpec,
+    changes: &[Change],
+) -> Result<(), StackError> {
+    if spec.data_warnings() != DataWarnings::Refused {
+        return Ok(());
+    }
+
+    let mut warnings = match view.stacks().named(&spec.name) {
+        Some(stack) => data::replaced_by_empty(view, &stack.id, spec),
+        None => data::renamed_volumes(view, spec),
+    };
+    warnings.extend(data::unshared_folders(view, spec));
+    warnings.extend(volumes::ended_protection(view, changes));
+
+    if warnings.is_empty() {
+        return Ok(());
+    }
+    Err(StackError::Unwatched {
+        stack: spec.name.clone(),
+        warnings,
+    })
 }
 
 /// Refuses an invalid name for a stack, and one that overlaps with the stack of a deploy key.

@@ -11,7 +11,8 @@ use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
     alerting, certificates, cluster, configs, diagnose, events, following, images, keys, lifecycle,
-    networks, nodes, overview, periodic, secrets, services, stacks, tasks, volumes, watch,
+    networks, nodes, overview, periodic, secrets, services, stacks, tasks, variables, volumes,
+    watch,
 };
 use crate::backup::scheduled;
 use crate::leader::requests;
@@ -548,6 +549,17 @@ impl Service for Control {
         alerting::update(&self.0, &id, request.into_inner())
             .await
             .map(Response::new)
+    }
+
+    async fn get_variables(&self, request: Request<GetVariablesRequest>) -> Answer<Variables> {
+        variables::get(&self.0, &request).await.map(Response::new)
+    }
+
+    async fn set_variables(
+        &self,
+        request: Request<SetVariablesRequest>,
+    ) -> Answer<SetVariablesReply> {
+        variables::set(&self.0, &request).await.map(Response::new)
     }
 
     async fn get_following(&self, _: Request<GetFollowingRequest>) -> Answer<model::Following> {

@@ -5,7 +5,8 @@ use diagnosis::{Problem, Subject};
 use model::Service;
 use model::following::Following;
 use orchestrator::author::author_of;
-use orchestrator::following::{author_problem, branch_problems, tag_problems};
+use orchestrator::data::unused_volumes;
+use orchestrator::following::{author_problem, branch_problems, left_over, tag_problems};
 use spec::Timestamp;
 use store::{Change, View};
 use tonic::Status;
@@ -51,7 +52,11 @@ pub(super) fn of_branches(view: &View, now: Timestamp) -> Vec<Problem> {
         let services = stack.flat_map(|stack| view.deployed_services_of(&stack.id));
         let ids: Vec<String> = services.map(|service| service.id.clone()).collect();
 
-        for problem in branch_problems(name, follower, &Subject::Cluster, now) {
+        let mut found = branch_problems(name, follower, &Subject::Cluster, now);
+        if follower.preview.is_none() {
+            found.extend(unused_volumes(view, name).map(|volume| left_over(name, volume)));
+        }
+        for problem in found {
             problems.push(problem.affecting(ids.clone()));
         }
     }

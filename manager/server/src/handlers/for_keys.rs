@@ -79,6 +79,7 @@ impl KeyApi {
             "Control/SetMaintenance" => self.unary(request, Self::set_maintenance).await,
             "Control/CompareFiles" => self.unary(request, Self::compare_files).await,
             "Control/GetStack" => self.unary(request, Self::stack).await,
+            "Control/GetVariables" => self.unary(request, Self::variables).await,
             "Control/ListStacks" => self.unary(request, Self::stacks).await,
             "Control/GetService" => self.unary(request, Self::service).await,
             "Control/ListServices" => self.unary(request, Self::services).await,
@@ -280,6 +281,12 @@ impl KeyApi {
         let mut stack = stacks::get(&self.manager, &id).await?;
         strip::stack_for_key(&self.key, &mut stack);
         Ok(stack)
+    }
+
+    /// A key that may deploy could print them with a service.
+    async fn variables(self, request: Request<GetVariablesRequest>) -> Result<Variables, Status> {
+        keys::check_stack(&self.key, &request.get_ref().stack, true).map_err(status)?;
+        super::variables::get(&self.manager, &request).await
     }
 
     async fn stacks(self, _: Request<ListStacksRequest>) -> Result<ListStacksReply, Status> {

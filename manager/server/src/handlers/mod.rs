@@ -43,6 +43,7 @@ mod strip;
 pub(crate) mod subject;
 mod tasks;
 mod uses;
+mod variables;
 mod volume_orders;
 mod volumes;
 mod watch;

@@ -1,7 +1,11 @@
 //! A server deploys the commits of a branch and the images of a tag.
 
+mod contents;
+mod previews;
 mod strangers;
 mod tags;
+mod variables;
+mod versions;
 
 use tests::cluster_registry::BUSYBOX;
 use tests::databases::set_up;
@@ -15,6 +19,9 @@ const FUNCTIONS: &str = r#"
     status() { minictl follow ls --format '{{.Status}}'; }
     problems() { minictl doctor || true; }
     deployments() { minictl compose history --format '{{.Commit}}' | wc -l; }
+    has_services() { [ "$(minictl compose -p $1 ps -a --services | sort | xargs)" = "$2" ]; }
+    IDLE="x-idle: &idle {image: '$IMAGE', init: true, command: sleep 9999, deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}}"
+
 "#;
 
 /// What a stack needs beyond the rights of a deploy key.
@@ -40,27 +47,36 @@ fn start(cluster: &Cluster, script: &str) -> Running {
     Running::start(command)
 }
 
-/// Runs a script on a manager whose daemon trusts the certificate of the forge.
-fn with_https(script: &str) {
-    let Some(mut host) = Host::start() else {
-        return;
-    };
+/// Waits until a script has succeeded.
+fn finish(running: Running) {
+    println!("{}", running.wait_for(wait::timeout() * 8).ok().stdout);
+}
+
+/// Starts a single manager whose daemon has `sops`, and trusts the certificate of the forge.
+fn server() -> Option<Cluster> {
+    let mut host = Host::start()?;
+    let path = std::env::var("PATH").unwrap_or_default();
+    host.set_env("PATH", format!("{path}:{}", set_up("delivery")));
     host.set_env(
         "GIT_SSL_CAINFO",
         host.path("forge/cert.pem").display().to_string(),
     );
     let mut cluster = Cluster::up_on(host, 1, 0, &[]);
     cluster.registry(&["node1"]);
+    Some(cluster)
+}
 
-    let running = start(&cluster, script);
-    println!("{}", running.wait_for(wait::timeout() * 8).ok().stdout);
+/// Runs a script on such a [`server`].
+fn on_server(script: &str) {
+    if let Some(cluster) = server() {
+        finish(start(&cluster, script));
+    }
 }
 
 /// Runs a script on the manager of a cluster that also has a worker.
 fn in_cluster(script: &str) {
     if let Some(cluster) = cluster(1, 1) {
-        let running = start(&cluster, script);
-        println!("{}", running.wait_for(wait::timeout() * 8).ok().stdout);
+        finish(start(&cluster, script));
     }
 }
 
@@ -158,7 +174,7 @@ fn a_commit_is_built_also_if_its_service_has_an_image() {
 
 #[test]
 fn the_image_of_a_failed_commit_is_not_recommended() {
-    with_https(
+    on_server(
         r#"
         create_forge; push first; minictl follow add $HTTPS#main --interval 24h $ALLOW
         echo 'ENTRYPOINT ["false"]' >>Dockerfile; push second; code 1 minictl follow now shop
@@ -170,7 +186,7 @@ fn the_image_of_a_failed_commit_is_not_recommended() {
 
 #[test]
 fn a_password_for_https_is_shown_nowhere() {
-    with_https(
+    on_server(
         r#"
         create_forge; push first
         refuses 'password-stdin' minictl follow add https://$ADDRESS:3000/me/shop.git#main
@@ -218,19 +234,19 @@ fn the_visitors_of_a_stack_see_none_of_three_broken_pushes() {
 
 #[test]
 fn a_follower_recovers_from_a_killed_check_and_from_a_full_disk() {
-    with_https(
+    on_server(
         r#"
         space=$MINI_DATA_ROOT/follow; mkdir -p $space; mount -t tmpfs -o size=4m none $space
         create_forge; push first; minictl follow add $HTTPS#main --interval 24h $ALLOW
 
         echo 'RUN sleep 3' >>Dockerfile; push second
         minictl follow now shop &
-        eventually pgrep -xf 'sleep 3'; kill -9 $(pgrep -f 'internal [c]heck-branch'); wait $! || true
+        eventually pgrep -xf 'sleep 3'; kill -9 $(pgrep -f 'internal [d]eploy-branch'); wait $! || true
         minictl follow now shop; prints second page
 
-        head -c 200K /dev/urandom >large; push third; code 1 cat /dev/zero >$space/shop/filler
+        head -c 200K /dev/urandom >large; push third; code 1 cat /dev/zero >$space/filler
         refuses 'make room' minictl follow now shop; prints second page
-        rm $space/shop/filler; minictl follow now --force shop; prints third page
+        rm $space/filler; minictl follow now shop; prints third page
         minictl follow rm shop; umount $space"#,
     );
 }
@@ -254,7 +270,6 @@ fn the_commit_of_a_stack_has_only_the_rights_of_a_deploy_key() {
         sed -i 's|build: \.|build: {context: ., network: host}|' compose.yaml; echo 'RUN true' >>Dockerfile
         is_refused 'allow network=host'
         sed -i s/:5000/:5001/ Dockerfile; is_refused 'allow registry=127.0.0.1:5001'
-        touch .gitmodules; is_refused submodules
 
         minictl run -d --name neighbour --init $IMAGE httpd -f
         address=$(minictl inspect -f '{{.NetworkSettings.IPAddress}}' neighbour)

@@ -1,6 +1,6 @@
 //! What the authors of a commit and the Git server can do to the host that follows them.
 
-use super::{in_cluster, with_https};
+use super::{in_cluster, on_server};
 
 /// Follows the site as a stack. `try` pushes the changes as one commit, keeps the output of its
 /// deployment in `../log`, and undoes the changes.
@@ -37,8 +37,9 @@ fn a_pusher_finds_no_marked_secret_by_any_path() {
         secret() { printf "    secrets: [x]\nsecrets: {x: {file: $1}}\n" >>compose.yaml; }
 
         echo HOME=${marked#/} >.env; secret '~/file'; finds_nothing
-        echo HOME=${MINI_RUN_ROOT#/} >.env; secret '~/follow/shop/key'; finds_nothing
-        secret $MINI_RUN_ROOT/follow/shop/key; finds_nothing
+        key=$(ls $MINI_RUN_ROOT/follow/*/shop/key); folder=${key%/key}
+        echo HOME=${folder#/} >.env; secret '~/key'; finds_nothing
+        secret $key; finds_nothing
         for place in $marked /proc/self/root$marked ../../../../../../../../../../../../..$marked; do
             ln -s $place link; secret link/file; finds_nothing
             ln -s $place/file .env; echo '    environment: ["FOUND=${MARK:-}"]' >>compose.yaml; finds_nothing
@@ -73,7 +74,7 @@ fn a_pusher_finds_no_marked_secret_by_any_path() {
 /// processes can be looked at as the kernel sees them.
 #[test]
 fn the_programs_that_read_a_commit_have_nothing_else() {
-    with_https(
+    on_server(
         r#"
         create_forge; push first; without_login=https://$ADDRESS:3000/me/shop.git
         echo swordfish | minictl follow add https://me@$ADDRESS:3000/me/shop.git#main --password-stdin --interval 24h $ALLOW
@@ -119,7 +120,9 @@ fn a_huge_commit_fails_and_leaves_the_leader_its_room() {
         {{ echo ENV A=12345678; for number in $(seq 30); do echo 'ENV A=$A$A'; done; }} >>Dockerfile
         is_refused 'make its Dockerfiles simpler'
 
-        # No file system has such a long name. The commit is not fetched again.
+        # No file system has such a long name.
+        echo long >index.html; git add index.html
+
         git update-index --add --cacheinfo 100644,$(git rev-parse HEAD:index.html),$(printf %0300d 1)
         git commit -qm long; git push -qf origin main; git read-tree $good; git reset -q --hard $good
         refuses "can't check this commit out" minictl follow now shop; prints failed status
@@ -214,7 +217,7 @@ fn a_stack_runs_the_image_that_it_has_built() {
 
 #[test]
 fn a_project_is_not_followed() {
-    with_https(
+    on_server(
         r#"
         create_forge; push first; minictl up -d --local
         refuses 'compose adopt' minictl follow add $HTTPS#main $ALLOW; [ -z "$(status)" ]

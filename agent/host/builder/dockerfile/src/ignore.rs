@@ -46,6 +46,28 @@ impl Ignore {
         Ok(Ignore(rules))
     }
 
+    /// Excludes everything that none of these patterns covers; nothing if there are none.
+    ///
+    /// # Errors
+    /// An invalid pattern.
+    pub fn all_but(patterns: &[String]) -> Result<Ignore, PatternError> {
+        let everything = patterns.first().map(|_| "*");
+        let exceptions: Vec<String> = patterns
+            .iter()
+            .map(|pattern| format!("!{pattern}"))
+            .collect();
+        Ignore::new(
+            everything
+                .into_iter()
+                .chain(exceptions.iter().map(String::as_str)),
+        )
+    }
+
+    /// Whether a path is included, or something below it may be.
+    pub fn may_include(&self, path: &str) -> bool {
+        !self.excludes(path) || self.has_exceptions_below(path)
+    }
+
     /// The patterns in their order, with clean paths.
     pub fn patterns(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|rule| &*rule.text)

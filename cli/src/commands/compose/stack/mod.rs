@@ -8,6 +8,7 @@ mod cp;
 mod deployed;
 mod deployments;
 mod down;
+mod env;
 mod exec;
 mod first;
 mod information;
@@ -23,12 +24,14 @@ mod up;
 pub(super) mod volumes;
 mod wait;
 
+use std::collections::BTreeMap;
+
 use super::source::ProjectSource;
 use crate::arguments::compose::ComposeCommand;
+use crate::commands::stack::source::stored_variables;
 use crate::failure::Outcome;
 use crate::invocation::Invocation;
 pub(super) use deployed::Stack;
-pub(crate) use up::up_from_commit;
 
 /// Runs a verb on a stack, or says what to use instead.
 pub(super) fn perform(
@@ -38,12 +41,26 @@ pub(super) fn perform(
     invocation: &Invocation,
 ) -> Outcome {
     use ComposeCommand as Verb;
+
+    let stored = if stack.has_cluster {
+        stored_variables(&stack.client, &stack.name)?
+    } else {
+        BTreeMap::new()
+    };
+    if matches!(command, Verb::Rollback(_)) && !stored.is_empty() {
+        console::print_stderr(
+            "The variables of `minictl env` are not rolled back: the next deployment has their stored values again.\n",
+        );
+    }
+    let source = &source.with_stored(stored)?;
+
     let instead = match command {
         Verb::Plan(_) if !stack.has_cluster => return first::plan(stack, source),
         Verb::Up(_) | Verb::Create(_) if !stack.has_cluster && source.args.dry_run => {
             return first::plan(stack, source).map(|_| 0);
         }
         Verb::Up(args) => return up::up(args, stack, source, invocation),
+        Verb::Env(args) => return env::env(&args, stack, source, invocation),
         Verb::Down(args) => return down::down(args, stack, source),
         Verb::Create(args) => return up::create(args, stack, source, invocation),
         Verb::Start(args) => return start::start(args, stack, source),

@@ -6,7 +6,6 @@ use compose::{Project, Request};
 use console::print_stderr;
 use jiff::Timestamp;
 use model::{ServiceSpec, StackSpec, StartMode};
-use remote::StackFiles;
 
 use super::deployed::Stack;
 use crate::arguments::compose::lifecycle::{CreateArgs, CreateOptions, UpArgs};
@@ -288,40 +287,23 @@ fn deploy(
     deploy_and_wait(&stack.client, spec, waiting, invocation)
 }
 
-/// Does what `up --detach --wait --build` does, for the commit of a followed branch. A sandbox has
-/// loaded its files.
-pub(crate) fn up_from_commit(files: &StackFiles, invocation: &Invocation) -> Outcome {
-    let name = files.stack.name.clone();
-    let client = invocation.client()?;
-    let view = client.find_stack(&name)?;
-    let stack = Stack::new(client, name, view);
-
-    if files.stack.prune {
-        check_prune(&stack, &files.sources)?;
-    }
-
-    let options = DeployOptions {
-        prune: files.stack.prune,
-        resolve_image: None,
-        registry: RegistryArgs {
-            with_registry_auth: false,
-        },
-        allow_dip: false,
+/// Does what `up --detach` does without further options, except that stopped services stay so.
+pub(super) fn up_with_defaults(
+    stack: &Stack,
+    source: &ProjectSource,
+    invocation: &Invocation,
+) -> Outcome {
+    let request = UpRequest {
+        create: CreateOptions::default(),
+        services: &[],
+        no_deps: false,
+        always_recreate_deps: false,
+        with_registry_auth: false,
     };
-    let selection = Selection {
-        builds: Builds::Always,
-        ..Selection::default()
-    };
-    let mut spec = options.complete(files, selection, &stack.client, false, invocation)?;
-    // Nobody has asked for a stopped service that the commit doesn't change.
+
+    let mut spec = request.spec(stack, source, invocation)?;
     spec.set_start(StartMode::Changed);
-
-    let waiting = WaitArgs {
-        detach: false,
-        wait_timeout: None,
-        quiet: false,
-    };
-    deploy_and_wait(&stack.client, spec, waiting, invocation)
+    deploy(spec, None, stack, source, invocation)
 }
 
 /// Refuses `--remove-orphans` where it would do something else than for a project.

@@ -149,7 +149,8 @@ fn remove_all(client: &Client, volumes: &[VolumeSummary], dry_run: bool) -> Outc
     Ok(code)
 }
 
-fn remove_everywhere(client: &Client, volume: &VolumeSummary) -> Result<(), Failure> {
+/// Removes a volume, and its copies on other nodes.
+pub(crate) fn remove_everywhere(client: &Client, volume: &VolumeSummary) -> Result<(), Failure> {
     let replicas = volume.copies.iter().map(|copy| &copy.node);
     let others = replicas.filter(|node| **node != volume.node);
     let exact = format!("{}@{}", volume.name, volume.id);

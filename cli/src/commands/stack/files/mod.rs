@@ -321,7 +321,12 @@ impl Sender<'_> {
         stack: &str,
     ) -> Result<String, Failure> {
         let pack = |root: &Path| {
-            passwords::warn_of_any(root, listing, &tree.path);
+            for warning in passwords::warnings(root, listing, &tree.path) {
+                if self.invocation.caller.is_unattended() {
+                    return Err(io::Error::other(warning));
+                }
+                warn(&warning);
+            }
             archive::write_image(root, listing, file_name)
         };
         let (image, id) = match self.fetch(tree, listing, stack)? {
@@ -396,6 +401,11 @@ impl Sender<'_> {
             };
             let is_bind = mount.kind() == MountKind::Bind;
             if written.starts_with('~') || !(is_bind || written.starts_with('/')) {
+                if caller.is_unattended() {
+                    return Err(Failure::new(format!(
+                        "a commit can't mount {written}; use a named volume for data, a relative bind mount for files of the repository, or an absolute path of the server"
+                    )));
+                }
                 return Err(Failure::new(format!(
                     "the path {written} could mean your machine or the nodes; use a bind mount with a relative path for files to send, or an absolute path of the nodes"
                 )));

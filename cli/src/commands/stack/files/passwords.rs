@@ -4,26 +4,27 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use console::warn;
 use remote::tree::{Content, Listing};
 use sys::root::read_at_most;
 
 /// A secret file has only a few lines.
 const MAX_BYTES: u64 = 1024;
 
-/// Warns of each such file in the tree at `root`, which the compose file calls `name`.
-pub(super) fn warn_of_any(root: &Path, listing: &Listing, name: &str) {
+/// Returns a warning for each such file in the tree at `root`, which the compose file calls `name`.
+pub(super) fn warnings(root: &Path, listing: &Listing, name: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
     for (path, entry) in listing {
         // A tree may be a single file, whose path must not get a final slash.
         let below = |top: &Path| top.iter().chain(path).collect::<PathBuf>();
 
         if matches!(entry.content, Content::File(_)) && has_password(&below(root)) {
-            warn(&format!(
+            warnings.push(format!(
                 "{} has a password of backups, and the tasks that mount it can read that; if it is the cluster's, move the file out of the project, and change the password",
                 below(Path::new(name)).display()
-            ));
+                        ));
         }
     }
+    warnings
 }
 
 /// A file that can't be read is reported when it is packed.

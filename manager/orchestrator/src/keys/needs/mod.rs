@@ -45,6 +45,7 @@ pub(super) fn of(view: &View, spec: &StackSpec, builds: &[BuildSpec]) -> BTreeMa
         keeps_existing: _,
         monitor_ms: _,
         rolls_like_swarm: _,
+        data_warnings: _,
     } = spec;
 
     let mut needs = RequiredAllowances {

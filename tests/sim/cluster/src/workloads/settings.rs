@@ -45,6 +45,20 @@ pub(super) async fn settings(operator: &Operator<'_>) {
     send!(operator.update_alerting(alerting));
     let following = send!(operator.get_following(GetFollowingRequest {}));
     send!(operator.update_following(following));
+    send!(operator.set_variables(SetVariablesRequest {
+        stack: "shop".to_owned(),
+        set: [("A".to_owned(), "1".to_owned())].into(),
+        unset: Vec::new(),
+    }));
+    let variables = send!(operator.get_variables(GetVariablesRequest {
+        stack: "shop".to_owned()
+    }));
+    assert_eq!(variables.values["A"], "1");
+    send!(operator.set_variables(SetVariablesRequest {
+        stack: "shop".to_owned(),
+        unset: vec!["A".to_owned()],
+        ..SetVariablesRequest::default()
+    }));
     send!(operator.certificates(CertificatesRequest::default()));
 
     // There is no repository, and so no schedule.
