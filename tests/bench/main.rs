@@ -9,6 +9,7 @@ mod applications;
 mod backups;
 mod cluster;
 mod distance;
+mod following;
 mod host;
 mod hostile_key;
 mod idle;
@@ -41,6 +42,7 @@ fn main() -> ExitCode {
         &network::ROWS.map(|row| row.0),
         &volumes::ROWS.map(|row| row.0),
         &releases::ROWS.map(|row| row.0),
+        &following::ROWS.map(|row| row.0),
         &switch::ROWS.map(|row| row.0),
         &backups::ROWS.map(|row| row.0),
         &distance::ROWS.map(|row| row.0),
@@ -80,6 +82,7 @@ fn main() -> ExitCode {
     let others = [
         &volumes::ROWS[..],
         &releases::ROWS,
+        &following::ROWS,
         &switch::ROWS,
         &backups::ROWS,
         &distance::ROWS,
