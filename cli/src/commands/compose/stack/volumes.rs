@@ -132,8 +132,15 @@ fn split_by_owner(
 }
 
 fn remove_all(client: &Client, volumes: &[VolumeSummary], dry_run: bool) -> Outcome {
+    // After a restore, the volume that was replaced is still listed, for its snapshots.
+    let is_replaced = |old: &VolumeSummary| {
+        let is_successor =
+            |new: &VolumeSummary| new.is_on_node && new.name == old.name && new.node == old.node;
+        !old.is_on_node && volumes.iter().any(is_successor)
+    };
+
     let mut code = 0;
-    for volume in volumes {
+    for volume in volumes.iter().filter(|volume| !is_replaced(volume)) {
         let text = if dry_run {
             "Would be removed"
         } else if let Err(failure) = remove_everywhere(client, volume) {
