@@ -46,8 +46,9 @@ pub(super) async fn secrets(operator: &Operator<'_>) {
     send!(operator.remove_secret(RemoveSecretRequest {
         secret: NAME.into()
     }));
+    // Another workload may have stored variables meanwhile, which are a secret too.
     let listed = send!(operator.list_secrets(ListSecretsRequest {}));
-    assert_eq!(listed.secrets, []);
+    assert!(listed.secrets.iter().all(|secret| secret.spec.name != NAME));
 }
 
 fn new_label() -> UpdateFileRequest {
