@@ -142,10 +142,8 @@ impl Deployment<'_> {
         };
         // The release of an interrupted attempt goes on, and one that has failed must not be
         // repeated.
-        if newest.id != attempt.began_after
-            && id.starts_with(&newest.spec.commit)
-            && !newest.error.is_empty()
-        {
+        let is_own = newest.id != attempt.began_after && newest.spec.commit == format!("{id:.7}");
+        if is_own && !newest.error.is_empty() {
             attempt = ended(attempt, Ended::failed(&newest.error));
         }
         if attempt.ended_at.is_some() {
