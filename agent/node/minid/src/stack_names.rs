@@ -51,7 +51,7 @@ fn list(names: &BTreeSet<String>, run_root: &Path) -> io::Result<()> {
 
     let old = BTreeSet::from_iter(files::names(&directory)?);
     for name in names.difference(&old) {
-        File::create(directory.join(name))?;
+        File::create(directory.join(name))?.set_permissions(Permissions::from_mode(0o600))?;
     }
     for name in old.difference(names) {
         files::remove(&directory.join(name))?;
