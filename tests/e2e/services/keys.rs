@@ -175,7 +175,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
 
 /// The methods that a key may call at all.
 const ANSWERED: &str = "Certificates CheckRights CompareFiles CountRequests DeployStack FindLayers \
-    GetService GetStack ListImages ListProblems ListServices ListStacks ListTasks Logs \
+    GetService GetStack GetVariables ListImages ListProblems ListServices ListStacks ListTasks Logs \
     OperateServices PrepareRelease QueryHistory RollbackStack Run SetMaintenance Upload";
 
 /// A script that calls each method of the proto files, claiming to forward it for an administrator,
