@@ -12,7 +12,7 @@ use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 
 pub(crate) fn check(address: &str, invocation: &Invocation) -> Outcome {
-    super::become_background_work();
+    super::background::become_background_work();
     let config = invocation.config()?;
     let store = Store::new(invocation.client()?);
     let following = store.load()?;

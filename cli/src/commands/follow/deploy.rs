@@ -23,8 +23,9 @@ use model::following::{
 use orchestrator::following::{Work, due_work};
 use tonic::Code;
 
+use super::background::become_background_work;
 use super::job::{Channel, Job, Step};
-use super::{become_background_work, preview};
+use super::preview;
 use crate::commands::key::create::issue;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;

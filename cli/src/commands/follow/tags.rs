@@ -61,7 +61,7 @@ pub(crate) fn check(invocation: &Invocation) -> Outcome {
     io::stdin().read_line(&mut line)?;
     let logins: BTreeMap<String, Option<String>> =
         serde_json::from_str(&line).map_err(io::Error::from)?;
-    super::end_with_daemon();
+    super::background::end_with_daemon();
 
     let store = Store::new(invocation.client()?);
     let all = services(&store, invocation)?;
