@@ -189,7 +189,9 @@ impl Offers {
         }
 
         if let Some(commit) = &mut self.commit {
-            commit.note_tree(root, names, sources, &listing)?;
+            let ignores: Vec<&Ignore> = sources.iter().map(|source| &source.ignore).collect();
+            let is_mounted = sources.iter().any(|source| source.is_mounted);
+            commit.note_tree(root, names, &ignores, is_mounted, &listing)?;
         }
         self.listed
             .entry(root.clone())

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use dockerfile::Ignore;
 use model::following::{COMMIT_VARIABLE, InputPath, Inputs, TAG_VARIABLE};
 use spec::mount::normal;
 use sys::error::at;
 
-use crate::answer::Source;
 use crate::tree::{self, Content, Listing};
 use crate::wire::Recording;
 use crate::{Error, sops};
@@ -67,21 +67,22 @@ impl CommitFiles {
         Ok(files)
     }
 
-    /// Notes that the tree at `root` was listed for these `sources`, or the `parts` of it.
+    /// Notes that the tree at `root` was listed, or the `parts` of it. Each of its users has one of
+    /// the `ignores`.
     pub(crate) fn note_tree(
         &mut self,
         root: &Path,
         parts: &[String],
-        sources: &[Source],
+        ignores: &[&Ignore],
+        is_mounted: bool,
         listing: &Listing,
     ) -> Result<(), Error> {
-        for source in sources {
-            let ignored = source.ignore.patterns().map(str::to_owned);
+        for ignore in ignores {
+            let ignored = ignore.patterns().map(str::to_owned);
             self.note(root, parts, ignored.collect());
         }
 
         // An image may carry encrypted files that nothing opens, as after `COPY . .`.
-        let is_mounted = sources.iter().any(|source| source.is_mounted);
         let most_bytes = if is_mounted {
             SEARCHED_BYTES
         } else {
