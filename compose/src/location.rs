@@ -82,6 +82,8 @@ pub(crate) struct Notes {
     pub(crate) only_outline: bool,
     /// Whether a variable that is not set is an error; see `Request::is_unattended`.
     pub(crate) requires_variables: bool,
+    /// The working directory, if that is in the checkout of a commit.
+    pub(crate) in_checkout: Option<PathBuf>,
     /// See `Request::stand_in`.
     pub(crate) stand_in: Option<&'static str>,
     /// See `Request::stored`.
@@ -121,6 +123,7 @@ impl Notes {
             underscores: request.underscores,
             only_printed: request.only_printed,
             requires_variables: request.is_unattended && !request.only_printed,
+            in_checkout: request.is_unattended.then(|| request.directory.clone()),
             stand_in: request.stand_in,
             stored: request.stored.clone(),
             dot_env: base(request, &request.directory).join(".env"),

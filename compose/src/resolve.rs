@@ -351,13 +351,22 @@ fn device(volume: &mut Node, environment: &Environment, notes: &Notes) {
 }
 
 fn resolve_bind_source(node: &mut Node, environment: &Environment, notes: &Notes) {
-    let written = node.as_text().map(str::to_owned);
+    let written = node.as_text().map(|path| relative_in_checkout(path, notes));
     make_absolute(node, environment, notes);
     let resolved = node.as_text().map(str::to_owned);
     notes
         .bind_sources
         .borrow_mut()
         .extend(resolved.zip(written));
+}
+
+/// In a commit, `${PWD}/x` means one of its files, as `./x` does, and not a path of the server.
+fn relative_in_checkout(path: &str, notes: &Notes) -> String {
+    let directory = notes.in_checkout.as_ref();
+    match directory.and_then(|directory| std::path::Path::new(path).strip_prefix(directory).ok()) {
+        Some(rest) => format!("./{}", rest.display()),
+        None => path.to_owned(),
+    }
 }
 
 fn make_absolute(node: &mut Node, environment: &Environment, notes: &Notes) {

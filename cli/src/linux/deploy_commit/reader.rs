@@ -19,11 +19,12 @@ pub(crate) fn read() -> Outcome {
 
     let tree = follow::sandbox::enter_checkout(&job.tree)?;
     std::env::set_current_dir(followed_directory(&job, &tree)?)?;
+    let directory = std::env::current_dir()?;
 
     let mut variables = job.variables.clone();
     variables.extend(job.of_commit.clone());
-    // Compose files often mount `${PWD}/x`. With this, it is a file of the commit.
-    variables.insert("PWD".to_owned(), ".".to_owned());
+    // Compose files often mount `${PWD}/x`, which a shell would have set.
+    variables.insert("PWD".to_owned(), directory.display().to_string());
     let caller = parent.caller(variables);
 
     let request = compose::Request {
