@@ -154,6 +154,10 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
         eventually prints 'maintenance shop.test' sh -c 'minictl ui || true'
         minictl down; minictl up -d --wait; prints 'page 1' page
 "#;
+    let stored_variables = r#"
+        echo V=laptop >.env; echo V=stored | minictl env --from -; prints 'page stored' page
+        minictl env --no-deploy V=next; minictl up -d --wait; prints 'page next' page
+"#;
     let refused_login = r#"
         code 1 minictl -H stranger@node1 node ls 2>../said
         [ $(grep -c 'Permission denied' ../said) = 1 ]; code 1 grep -i 'broken pipe' ../said"#;
@@ -166,6 +170,7 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
         TIMELINE,
         requests,
         maintenance_until_down,
+        stored_variables,
         refused_login,
     ];
     lab.laptop(&shop_script(&cluster, &script(&manager, &parts)))

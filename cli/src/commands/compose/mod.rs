@@ -53,6 +53,7 @@ mod watch;
 
 use crate::arguments::compose::project::{Progress, ProjectArgs};
 use crate::arguments::compose::{ComposeArgs, ComposeCommand};
+use crate::commands::stack::source::stored_variables;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use application::{Application, IfMissing, needs_stack};
@@ -127,6 +128,30 @@ pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome
     run_verb(args.command, project, invocation)
 }
 
+/// The verbs for files and images must read the files of a stack as its `up` does.
+fn with_variables_of_stack(
+    command: &ComposeCommand,
+    project: &ProjectSource,
+    invocation: &Invocation,
+) -> Result<Option<ProjectSource>, Failure> {
+    use ComposeCommand::{Build, Config, Pull, Push};
+
+    let reads_files = matches!(command, Build(_) | Pull(_) | Push(_) | Config(_));
+    if !reads_files || project.args.local || !invocation.is_local() || !invocation.is_server() {
+        return Ok(None);
+    }
+    // Without a name, the verb fails with a better message, or needs none.
+    let name = project.name().ok();
+    let Some(name) = name.filter(|name| invocation.lists_stack(name)) else {
+        return Ok(None);
+    };
+
+    let stored = stored_variables(&invocation.client()?, &name, false).map_err(|failure| {
+        failure.with_advice("to go on without the variables of `minictl env`, add --local")
+    })?;
+    project.with_stored(stored).map(Some)
+}
+
 fn run_verb(command: ComposeCommand, project: &ProjectSource, invocation: &Invocation) -> Outcome {
     if let Some(if_missing) = command.if_missing() {
         if !command.changes_nothing() {
@@ -136,6 +161,9 @@ fn run_verb(command: ComposeCommand, project: &ProjectSource, invocation: &Invoc
             return stack::perform(command, &stack, project, invocation);
         }
     }
+
+    let of_stack = with_variables_of_stack(&command, project, invocation)?;
+    let project = of_stack.as_ref().unwrap_or(project);
     match command {
         ComposeCommand::Up(args) => up::up(args, project, invocation),
         ComposeCommand::Down(args) => down::down(args, project, invocation),

@@ -33,7 +33,7 @@ impl Args {
 }
 
 pub(crate) fn plan(args: &Args, invocation: &Invocation) -> Outcome {
-    let files = args.deploy.load(invocation)?;
+    let files = args.deploy.load(true, invocation)?;
     let client = invocation.client()?;
     let spec = args.deploy.spec(&files, &client, true, invocation)?;
     show_plan(&client, spec)

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use api::v1::host_reply::State;
 use api::v1::{
     DeployStackReply, DeployStackRequest, GetStackRequest, GetVariablesRequest,
     PrepareReleaseRequest,
@@ -150,21 +151,35 @@ impl FileArgs {
     }
 }
 
-/// Returns the variables that the cluster holds for a stack. A host without a cluster has none, and
-/// a read-only key may not see them.
+/// Returns the variables that the cluster holds for a stack. A host without a cluster has none.
+///
+/// A key that may not see them may not deploy either, so it goes on without them. Its plan would be
+/// misleading, so `is_plan` adds a warning.
 pub(crate) fn stored_variables(
     client: &Client,
     stack: &str,
+    is_plan: bool,
 ) -> Result<BTreeMap<String, String>, Failure> {
-    let stack = stack.to_owned();
-    match client.get_variables(GetVariablesRequest { stack }) {
-        Ok(variables) => Ok(variables.values.into_iter().collect()),
-        // A deployment fails for the same reason, after the files are checked.
-        Err(error) if error.is(Code::PermissionDenied) || error.is(Code::FailedPrecondition) => {
-            Ok(BTreeMap::new())
+    let request = GetVariablesRequest {
+        stack: stack.to_owned(),
+    };
+    let error = match client.get_variables(request) {
+        Ok(variables) => return Ok(variables.values.into_iter().collect()),
+        Err(error) => error,
+    };
+
+    if error.is(Code::PermissionDenied) {
+        if is_plan {
+            warn(&format!(
+                "this key can't read the variables of `minictl env`; if {stack} has any, the plan is made without them"
+            ));
         }
-        Err(error) => Err(error.into()),
+        return Ok(BTreeMap::new());
     }
+    if error.is(Code::FailedPrecondition) && client.host_once()?.state() == State::Inactive {
+        return Ok(BTreeMap::new());
+    }
+    Err(error.into())
 }
 
 /// Loads a stack from its files and prints warnings.
@@ -209,9 +224,13 @@ impl DeployArgs {
     }
 
     /// Loads the files that the command line names.
-    pub(super) fn load(&self, invocation: &Invocation) -> Result<StackFiles, Failure> {
+    pub(super) fn load(
+        &self,
+        is_plan: bool,
+        invocation: &Invocation,
+    ) -> Result<StackFiles, Failure> {
         let request = self.files.request(&invocation.caller)?;
-        let stored = stored_variables(&invocation.client()?, &request.stack)?;
+        let stored = stored_variables(&invocation.client()?, &request.stack, is_plan)?;
         let request = compose::with_stored(request, stored).map_err(|error| Failure::of(&error))?;
 
         let loaded = load(&request)?;

@@ -77,7 +77,7 @@ impl Args {
 }
 
 pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
-    let files = args.deploy.load(invocation)?;
+    let files = args.deploy.load(args.dry_run, invocation)?;
     let client = if args.dry_run {
         invocation.client()?
     } else {

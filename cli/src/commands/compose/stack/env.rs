@@ -6,7 +6,9 @@ use api::v1::{GetVariablesRequest, SetVariablesRequest};
 use client::Endpoint;
 use console::print_stderr;
 use follow::Store;
-use model::following::Follower;
+use model::following::{
+    BRANCH_VARIABLE, COMMIT_VARIABLE, Follower, PREVIEW_HOST_VARIABLE, TAG_VARIABLE,
+};
 
 use super::deployed::Stack;
 use crate::arguments::compose::deployments::EnvArgs;
@@ -22,7 +24,7 @@ pub(super) fn env(
     source: &ProjectSource,
     invocation: &Invocation,
 ) -> Outcome {
-    // Unlike other verbs, this one fails for a key that may not see them.
+    // A read-only key must get an error here, and not an empty list.
     let mut old = BTreeMap::new();
     if stack.has_cluster {
         let request = GetVariablesRequest {
@@ -169,6 +171,18 @@ fn new_values(args: &EnvArgs, source: &ProjectSource) -> Result<BTreeMap<String,
             ));
         };
         values.insert(name.to_owned(), value.to_owned());
+    }
+
+    let of_commit = [
+        COMMIT_VARIABLE,
+        BRANCH_VARIABLE,
+        TAG_VARIABLE,
+        PREVIEW_HOST_VARIABLE,
+    ];
+    if let Some(name) = of_commit.iter().find(|name| values.contains_key(**name)) {
+        return Err(Failure::new(format!(
+            "{name} is set for each followed commit; choose another name"
+        )));
     }
     Ok(values)
 }

@@ -42,8 +42,9 @@ pub(super) fn perform(
 ) -> Outcome {
     use ComposeCommand as Verb;
 
+    let is_plan = matches!(command, Verb::Plan(_)) || source.args.dry_run;
     let stored = if stack.has_cluster {
-        stored_variables(&stack.client, &stack.name)?
+        stored_variables(&stack.client, &stack.name, is_plan)?
     } else {
         BTreeMap::new()
     };
