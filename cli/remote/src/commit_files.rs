@@ -3,7 +3,8 @@
 //! them changes nothing for the application.
 
 use std::collections::BTreeSet;
-use std::io::Read;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use dockerfile::Ignore;
@@ -15,11 +16,14 @@ use crate::tree::{self, Content, Listing};
 use crate::wire::Recording;
 use crate::{Error, sops};
 
-/// The beginning of a pointer of Git LFS, which has less than [`MAX_POINTER_BYTES`]:
+/// The beginnings of a pointer of Git LFS, which has less than [`MAX_POINTER_BYTES`]:
 /// <https://github.com/git-lfs/git-lfs/blob/main/docs/spec.md>.
-const POINTER: &[u8] = b"version https://git-lfs.github.com/spec/v1";
+const POINTERS: [&[u8]; 2] = [
+    b"version https://git-lfs.github.com/spec/v1",
+    b"version https://hawser.github.com/spec/v1",
+];
 const MAX_POINTER_BYTES: u64 = 1024;
-/// Only so much of a file is searched for the marks of SOPS.
+/// Only so much of the end of a file is searched for the marks of SOPS.
 const SEARCHED_BYTES: u64 = 1 << 20;
 /// The most links in a path that Linux follows: see path_resolution(7).
 const MAX_LINKS: usize = 40;
@@ -94,9 +98,8 @@ impl CommitFiles {
             }
 
             let path = tree::below(root, name);
-            let mut content = Vec::new();
-            tree::open(root, name)
-                .and_then(|file| file.take(most_bytes).read_to_end(&mut content))
+            let content = tree::open(root, name)
+                .and_then(|file| read_end(file, most_bytes))
                 .map_err(at(&path))?;
             self.refuse_pointer(&path, &content)?;
             // A mounted project contains its own env files, which the tasks get decrypted.
@@ -143,19 +146,24 @@ impl CommitFiles {
     }
 
     fn refuse_pointer(&self, path: &Path, content: &[u8]) -> Result<(), Error> {
-        if !content.starts_with(POINTER) || content.len() as u64 >= MAX_POINTER_BYTES {
+        let is_marked = POINTERS.iter().any(|start| content.starts_with(start));
+        if !is_marked || content.len() as u64 >= MAX_POINTER_BYTES {
             return Ok(());
         }
         Err(Error::refused(format!(
-            "{} is in Git LFS, so the commit has only a pointer to it; commit the file itself, leave it out with .dockerignore, or deploy with a key from CI",
+            "{} is in Git LFS, so the commit has only a pointer to it; commit the file itself, or deploy with a key from CI; a build can also leave it out with .dockerignore",
             self.shown(path)
         )))
     }
 
-    fn refuse_encrypted(&self, path: &Path, content: &[u8]) -> Result<(), Error> {
-        // The marks that identify the format are at the end of a file.
+    /// Fails if the `content` of a file or a config with this path is encrypted.
+    pub(crate) fn refuse_encrypted(&self, path: &Path, content: &[u8]) -> Result<(), Error> {
+        // The format of a part can't be parsed, but its metadata has an encrypted value.
+
         let is_cut = content.len() as u64 == SEARCHED_BYTES;
-        if !(sops::is_encrypted(path, content) || is_cut && sops::looks_encrypted(content)) {
+        if !(sops::is_encrypted(path, content)
+            || is_cut && sops::looks_encrypted(String::from_utf8_lossy(content).as_bytes()))
+        {
             return Ok(());
         }
         Err(Error::refused(format!(
@@ -167,6 +175,15 @@ impl CommitFiles {
     fn shown<'a>(&self, path: &'a Path) -> std::path::Display<'a> {
         path.strip_prefix(&self.tree).unwrap_or(path).display()
     }
+}
+
+fn read_end(mut file: File, most_bytes: u64) -> io::Result<Vec<u8>> {
+    let length = file.metadata()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(most_bytes)))?;
+
+    let mut content = Vec::new();
+    file.take(most_bytes).read_to_end(&mut content)?;
+    Ok(content)
 }
 
 /// Returns the first symbolic link in a path, and the path with the target in its place.

@@ -74,7 +74,13 @@ impl Parent {
     ) -> Result<(), Error> {
         files.offer(caller)?;
         let mut outbox = caller.take_outbox();
-        outbox.offers.commit = Some(CommitFiles::new(tree, &outbox.recording)?);
+        let used = CommitFiles::new(tree, &outbox.recording)?;
+        // A file that is decrypted for a secret may be a config too.
+        for config in &files.stack.configs {
+            let name = format!("config {}", config.name);
+            used.refuse_encrypted(Path::new(&name), &config.data)?;
+        }
+        outbox.offers.commit = Some(used);
 
         // An argument that no Dockerfile declares would get a warning.
         let mut arguments = of_commit.clone();
