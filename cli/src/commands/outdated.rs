@@ -69,6 +69,12 @@ pub(crate) fn outdated(args: &OutdatedArgs, invocation: &Invocation) -> Outcome 
 
 /// Says how a service gets the newer image.
 fn update(service: &TaggedService, tag: &Tag, known: Option<&TagCheck>) -> String {
+    if service.is_base {
+        return format!(
+            "base image: minictl follow now --force {}",
+            service.application
+        );
+    }
     let Some(interval) = service.update_interval else {
         return "by hand".to_owned();
     };

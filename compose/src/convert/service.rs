@@ -142,6 +142,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         triggers: None,
         canary,
         spelling: String::new(),
+        base_image: None,
         volumes,
     };
     if view.on_host() {

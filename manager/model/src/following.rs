@@ -319,6 +319,11 @@ impl Following {
 }
 
 impl Follower {
+    /// Whether a deployment has begun and not ended. It may have been interrupted.
+    pub fn is_deploying(&self) -> bool {
+        self.attempt.iter().any(|last| last.ended_at.is_none())
+    }
+
     /// Whether the follower with this name has made it.
     pub fn is_preview_of(&self, parent: &str) -> bool {
         self.preview.iter().any(|preview| preview.parent == parent)

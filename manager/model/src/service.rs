@@ -142,6 +142,10 @@ pub struct ServiceSpec {
     /// How a client of Docker's API wrote it, so that it reads the same back. It affects no task.
     #[prost(string, tag = "17")]
     pub spelling: String,
+    /// The image on which a followed commit has built this one, as `NAME:TAG@DIGEST`. It affects no
+    /// task.
+    #[prost(string, optional, tag = "18")]
+    pub base_image: Option<String>,
 }
 
 /// The first tasks of a new revision, watched before the others follow.

@@ -88,11 +88,16 @@ pub(crate) fn resolve(
         .pull(&source, &options, &step.pull_progress());
     step.check()?;
     let image = image?;
-    open(engine, lease, &image)?.ok_or_else(|| {
+    let mut document = open(engine, lease, &image)?.ok_or_else(|| {
         Error::Invalid(format!(
             "a layer of {source} is missing from the store; repair it with `minictl image verify`"
         ))
-    })
+    })?;
+
+    if request.tenant.is_some() && reference.digest().is_none() {
+        document.base_image = Some(format!("{reference}@{}", image.digest));
+    }
+    Ok(document)
 }
 
 fn earlier_build<'a>(request: &'a Request, name: &str) -> Option<&'a Digest> {

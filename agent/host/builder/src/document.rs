@@ -23,6 +23,8 @@ pub(crate) struct Document {
     pub(crate) lineage: Option<Digest>,
     /// The steps that have made layers of it. Its other layers are those of the base image.
     pub(crate) steps: Steps,
+    /// See [`Exported::base_image`](crate::Exported::base_image).
+    pub(crate) base_image: Option<String>,
     author: Option<String>,
     /// The time of the last layer, in RFC 3339. It comes from the cache, so a build in which
     /// nothing changed gives the same image.
@@ -42,6 +44,7 @@ impl Document {
             config: Config::default(),
             lineage: None,
             steps: Steps::new(),
+            base_image: None,
             author: None,
             created: None,
             history: Vec::new(),
@@ -72,6 +75,7 @@ impl Document {
             config: config.unwrap_or_default(),
             lineage: None,
             steps: Steps::new(),
+            base_image: None,
             author: text("author").map(str::to_owned),
             created: text("created").map(str::to_owned),
             inherited: Some(history.len()),

@@ -39,6 +39,10 @@ pub struct Exported {
     pub is_pushed: bool,
     /// The manifest of the cache that was written to a layout.
     pub cache: Option<Blob>,
+    /// The image that the last stage descends from, as `NAME:TAG@DIGEST`, unless its name has no
+    /// tag that can move. Only the build of a tenant knows it, because that always asks the
+    /// registry.
+    pub base_image: Option<String>,
 }
 
 impl Exported {
@@ -124,7 +128,11 @@ pub fn export(
         lease: engine.images().store()?.lease("a running build")?,
     };
     let outputs = outputs(request);
-    let mut exported = Exported::default();
+    let first = built.documents.first();
+    let mut exported = Exported {
+        base_image: first.and_then(|(_, document)| document.base_image.clone()),
+        ..Exported::default()
+    };
     let written = outputs
         .iter()
         .try_for_each(|output| exporter.output(output, &mut exported));

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use builder::{Dockerfile, Source};
 use compose::{Build, Project, Service};
-use engine::{Digest, Engine, Image, Reference};
+use engine::{Digest, Engine, Reference};
 use remote::Caller;
 
 use super::images::{image_of, report_image};
 use crate::arguments::compose::project::Settings;
 use crate::arguments::image::build::ProgressMode;
-use crate::commands::image::build::{build_image, caches};
+use crate::commands::image::build::{BuiltImage, build_image, caches};
 use crate::failure::Failure;
 
 /// What a command line adds to the `build` of each service.
@@ -46,14 +46,14 @@ pub(crate) enum Naming {
 /// The images that one command has built.
 #[derive(Debug, Default)]
 pub(crate) struct Built {
-    by_service: BTreeMap<String, Image>,
+    by_service: BTreeMap<String, BuiltImage>,
     /// The IDs by the canonical names in the files. Of two builds with one name, the later counts.
     by_name: BTreeMap<String, Digest>,
 }
 
 impl Built {
     /// Returns the image that was built for the service with this name in the files.
-    pub(crate) fn of_service(&self, name: &str) -> Option<&Image> {
+    pub(crate) fn of_service(&self, name: &str) -> Option<&BuiltImage> {
         self.by_service.get(name)
     }
 
@@ -120,7 +120,8 @@ pub(crate) fn build_all(
         let mut request = request(project, service, build, options)?;
         request.earlier_builds.clone_from(&built.by_name);
         let request = remote::build::adapt(request, caller)?;
-        let image = build_image(engine, &request, progress)?;
+        let result = build_image(engine, &request, progress)?;
+        let image = &result.image;
 
         let images = engine.images();
         images.note_built(&project.name, &service.name, &image.id, name, &request.tags)?;
@@ -129,7 +130,7 @@ pub(crate) fn build_all(
         built
             .by_name
             .extend(canonical(name).map(|name| (name, image.id.clone())));
-        built.by_service.insert(service.name.clone(), image);
+        built.by_service.insert(service.name.clone(), result);
     }
     Ok(built)
 }

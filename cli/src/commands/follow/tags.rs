@@ -9,6 +9,7 @@ use client::{Client, Endpoint};
 use engine::{CredentialSource, PullOptions, Reference};
 use follow::Store;
 use follow::tags::{self, NotUpdated};
+use model::following::Following;
 use model::{Platform, STACK_LABEL};
 use orchestrator::author::author_among;
 use orchestrator::following::TaggedService;
@@ -66,13 +67,18 @@ pub(crate) fn check(invocation: &Invocation) -> Outcome {
     let store = Store::new(invocation.client()?);
     let all = services(&store, invocation)?;
 
+    let following = store.load()?;
+
     let mut due = Vec::new();
     for service in &all {
         if let Some(login) = logins.get(&service.name) {
-            // Its nodes have no other login either.
-            let credentials = login
-                .as_deref()
-                .and_then(registries::config_file::decode_auth);
+            // Its nodes and its builds have no other login either.
+            let login = if service.is_base {
+                login_for_base(service, &following)
+            } else {
+                login.as_deref()
+            };
+            let credentials = login.and_then(registries::config_file::decode_auth);
             let options = PullOptions {
                 credentials: credentials
                     .map_or(CredentialSource::Anonymous, CredentialSource::Given),
@@ -86,6 +92,13 @@ pub(crate) fn check(invocation: &Invocation) -> Outcome {
         update_stack(store.client(), services, &due)
     })?;
     Ok(0)
+}
+
+/// Returns the login that the follower of a service was given for the registry of its base image.
+fn login_for_base<'a>(service: &TaggedService, following: &'a Following) -> Option<&'a str> {
+    let image: Reference = service.image.parse().ok()?;
+    let logins = &following.followers.get(&service.application)?.spec.logins;
+    logins.get(image.registry()).map(String::as_str)
 }
 
 fn update_stack(

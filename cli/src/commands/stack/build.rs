@@ -11,6 +11,7 @@ use model::pinning::pin;
 use model::{BuildSpec, ServiceSpec, StackSpec};
 
 use crate::commands::compose::build_images::{BuildOptions, Naming, build_all, request};
+use crate::commands::image::build::BuiltImage;
 use crate::commands::image::upload;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
@@ -34,7 +35,7 @@ pub(crate) fn build(
         let Some(service) = services.iter().find(|own| own.spec.name == spec.name) else {
             continue;
         };
-        let image = built.of_service(&service.name).expect("it has a build");
+        let BuiltImage { image, base } = built.of_service(&service.name).expect("it has a build");
         let name = spec.task.container.image.clone();
         if !is_plan {
             let reference: Reference = name.parse().map_err(|error| Failure::of(&error))?;
@@ -43,6 +44,7 @@ pub(crate) fn build(
         }
 
         pin_image(spec, &name, image);
+        spec.base_image.clone_from(base);
         pinned.insert(name, spec.clone());
     }
 

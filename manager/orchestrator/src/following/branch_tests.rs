@@ -5,7 +5,7 @@ use std::time::Duration;
 use model::following::{DeployAttempt, Follower, FollowerSpec, Following, PreviewSpec};
 use spec::Timestamp;
 
-use super::{Check, References, Work, due_work, note_references, plan_retry};
+use super::{Check, Progress, References, Work, due_work, gives_way, note_references, plan_retry};
 
 const NOW: Timestamp = Timestamp::from_secs(1_000_000);
 
@@ -79,7 +79,7 @@ fn the_head_is_the_branch_or_the_highest_version() {
         ),
         (
             "tags/v*",
-            "tags/v1 tags/v2.0-rc1 tags/v1.0-1 tags/vendor",
+            "tags/v1 tags/v2.0-rc1 tags/v1.0-1 tags/v+9 tags/vendor",
             Some("tags/v1"),
         ),
         ("tags/v1.*", "tags/v1.0 tags/v2.0", Some("tags/v1.0")),
@@ -169,4 +169,25 @@ fn each_branch_gets_a_host_name_of_its_own() {
             model::http::check_host(preview.host.as_ref().unwrap()).unwrap();
         }
     }
+}
+
+#[test]
+fn the_build_of_a_preview_gives_way_to_production() {
+    let mut following = following("refs/heads/p/*");
+    answer(&mut following, Ok("heads/p/a heads/p/b"));
+    let preview = following.followers.get_mut("shop-a").unwrap();
+    preview.handled = preview.head.clone();
+    preview.attempt = Some(DeployAttempt::default());
+    let ends_after = |following: &Following, minutes: Option<u64>| {
+        let progress = Progress {
+            silence: Duration::ZERO,
+            build_time: minutes.map(Duration::from_mins),
+        };
+        gives_way(following, "shop-a", progress, NOW)
+    };
+    assert!(!ends_after(&following, Some(30)));
+
+    following.followers.get_mut("shop-b").unwrap().preview = None;
+    let ends = [Some(1), Some(2), None].map(|minutes| ends_after(&following, minutes));
+    assert_eq!(ends, [false, true, false]);
 }

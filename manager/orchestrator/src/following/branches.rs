@@ -12,6 +12,14 @@ use super::{Step, next_step, note_check, previews};
 const FIRST_DELAY: Duration = Duration::from_secs(15);
 const LONGEST_DELAY: Duration = Duration::from_hours(6);
 
+/// A deployment that has printed nothing for so many intervals may be stuck.
+const SILENT_INTERVALS: u32 = 4;
+const LONGEST_SILENCE: Duration = Duration::from_mins(2);
+/// For how long a build may hold up a newer commit of its own application.
+const LONGEST_OUTDATED_BUILD: Duration = Duration::from_mins(10);
+/// For how long the build of a preview may hold up an application that is none.
+const LONGEST_PREVIEW_TURN: Duration = Duration::from_mins(2);
+
 /// The IDs of the commits that branches and tags refer to, by the full names of these.
 pub type References = BTreeMap<String, String>;
 
@@ -52,6 +60,47 @@ pub fn due_work(follower: &Follower, now: Timestamp) -> Option<Work> {
     let is_checked = follower.answered >= follower.requested;
     let is_retried = is_checked && attempt.retry_at.is_some_and(|time| time <= now);
     (attempt.ended_at.is_none() || is_retried).then_some(Work::Again)
+}
+
+/// How far a running deployment has come.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// For how long it has printed nothing.
+    pub silence: Duration,
+    /// For how long it has been building; `None` once it no longer holds up other builds.
+    pub build_time: Option<Duration>,
+}
+
+/// Returns whether the running deployment of the application `name` has to end for other work. That
+/// may be the fix for a task that no node can run, or for a build that never ends.
+pub fn gives_way(following: &Following, name: &str, progress: Progress, now: Timestamp) -> bool {
+    let Some(follower) = following.followers.get(name) else {
+        return false;
+    };
+    let has_built_for = |limit| progress.build_time.is_some_and(|time| time >= limit);
+    let intervals = follower.spec.interval().saturating_mul(SILENT_INTERVALS);
+
+    match due_work(follower, now) {
+        Some(Work::Remove) => return true,
+        Some(Work::NewHead | Work::Ordered(_))
+            if progress.silence >= intervals.min(LONGEST_SILENCE)
+                || has_built_for(LONGEST_OUTDATED_BUILD) =>
+        {
+            return true;
+        }
+        _ => {}
+    }
+
+    // Anyone who can push a branch could otherwise keep production from being deployed.
+    let mut others = following.followers.values();
+    follower.preview.is_some()
+        && has_built_for(LONGEST_PREVIEW_TURN)
+        && others.any(|other| other.preview.is_none() && is_queued(other, now))
+}
+
+/// Returns whether a follower has work that has not begun.
+pub fn is_queued(follower: &Follower, now: Timestamp) -> bool {
+    !follower.is_deploying() && due_work(follower, now).is_some()
 }
 
 /// Returns the record with which the deployment of a commit begins. If that was interrupted too
@@ -175,7 +224,8 @@ pub struct Check<'a> {
     pub references: Result<&'a References, &'a str>,
     /// What was followed when the check began.
     pub before: &'a Following,
-    /// Whether an application that is not followed has this name, or has left volumes under it.
+    /// Whether an application that is not followed has this name, or has volumes or variables under
+    /// it.
     pub is_taken: &'a dyn Fn(&str) -> bool,
 }
 
@@ -261,5 +311,8 @@ fn version(text: &str) -> Option<Vec<u64>> {
     // Beside dots, a hyphen begins the name of a pre-release.
     let separator = if text.contains('.') { '.' } else { '-' };
     let numbers = text.split(separator).filter(|part| !part.is_empty());
-    numbers.map(|number| number.parse().ok()).collect()
+    // Parsing alone would accept a sign.
+    numbers
+        .map(|number| number.parse().ok().filter(|_| !number.starts_with('+')))
+        .collect()
 }

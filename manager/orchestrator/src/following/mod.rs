@@ -22,10 +22,11 @@ use model::{Service, ServiceSpec};
 use spec::Timestamp;
 
 pub use branches::{
-    Check, References, Work, begin_attempt, due_work, inputs_to_skip, newest_match,
-    next_branch_check, note_attempt, note_references, plan_retry, skip_head,
+    Check, Progress, References, Work, begin_attempt, due_work, gives_way, inputs_to_skip,
+    is_queued, newest_match, next_branch_check, note_attempt, note_references, plan_retry,
+    skip_head,
 };
-pub use problems::{author_problem, branch_problems, left_over, tag_problems};
+pub use problems::{author_problem, base_image_notice, branch_problems, left_over, tag_problems};
 
 /// The reason that the history shows for the deployment of a tag's newer image.
 pub const AUTOMATIC_UPDATE: &str = "automatic update";
@@ -103,13 +104,16 @@ pub struct TaggedService {
     pub since: Timestamp,
     /// The time between two automatic updates; `None` if it has not asked for them.
     pub update_interval: Option<Duration>,
+    /// Whether `image` is the base on which a followed commit has built the service's own.
+    pub is_base: bool,
 }
 
 impl TaggedService {
     /// Describes a service of the stack `application`, unless its image has no tag that can move.
     pub fn of(service: &Service, application: &str) -> Option<TaggedService> {
         let container = &service.spec.task.container;
-        let (image, digest) = container.image.split_once('@')?;
+        let base = service.spec.base_image.as_ref();
+        let (image, digest) = base.unwrap_or(&container.image).split_once('@')?;
         let has_tag = repository(image) != image && !image.starts_with(CLUSTER_PREFIX);
         // An update would start a service that the operator has stopped.
         let is_idle = service.removing || service.suspension.is_some();
@@ -127,7 +131,8 @@ impl TaggedService {
             since: service.meta.created_at,
             update_interval: container
                 .update_interval()
-                .filter(|_| !application.is_empty()),
+                .filter(|_| !application.is_empty() && base.is_none()),
+            is_base: base.is_some(),
         })
     }
 

@@ -45,7 +45,7 @@ pub(super) fn reconcile(
         if count >= limit {
             omitted.push(format!("{name} waits, because the limit for previews of {parent_name} is {limit}; delete a branch, or type `minictl follow add` again with a higher --max-previews"));
         } else if following.followers.contains_key(&name) || is_taken(&name) {
-            omitted.push(format!("{name} is not made, because another application or its volumes have that name; rename the branch"));
+            omitted.push(format!("{name} is not made, because another application, its volumes or its variables have that name; rename the branch"));
         } else {
             let preview = create(parent_name, &parent, Head { commit, reference });
             following.followers.insert(name, preview);

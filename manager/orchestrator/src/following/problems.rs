@@ -94,6 +94,24 @@ pub fn author_problem(why: &AuthorGone, subject: Subject) -> Problem {
     Problem::new(subject, Kind::Follow, cause).with_advice(Advice::text(advice))
 }
 
+/// Returns the notice of a service, the `subject`, that a commit of `application` has built on
+/// version `used` of a base image, if its tag has moved since.
+pub fn base_image_notice(
+    check: &TagCheck,
+    used: &str,
+    application: &str,
+    subject: Subject,
+) -> Option<Problem> {
+    if !check.has_moved || check.running != used {
+        return None;
+    }
+
+    let cause = format!("the registry has a newer base image for {}", check.image);
+    let command = format!("minictl follow now --force {application}");
+    let advice = Advice::run("build on that with {}", command);
+    Some(Problem::new(subject, Kind::Outdated, cause).with_advice(advice))
+}
+
 /// Returns what is to be said about the tag of a service, which is the `subject`. It runs the
 /// version [`running`](TagCheck::running) now.
 pub fn tag_problems(

@@ -6,7 +6,9 @@ use model::Service;
 use model::following::Following;
 use orchestrator::author::author_of;
 use orchestrator::data::unused_volumes;
-use orchestrator::following::{author_problem, branch_problems, left_over, tag_problems};
+use orchestrator::following::{
+    author_problem, base_image_notice, branch_problems, left_over, tag_problems,
+};
 use spec::Timestamp;
 use store::{Change, View};
 use tonic::Status;
@@ -70,12 +72,21 @@ pub(super) fn of_tag(view: &View, service: &Service, now: Timestamp) -> Vec<Prob
     }
 
     let container = &service.spec.task.container;
+    let base = service.spec.base_image.as_ref();
     let known = view
         .following()
         .and_then(|all| all.tags.get(&service.spec.name));
-    let (Some(known), Some((_, running))) = (known, container.image.split_once('@')) else {
+    let version = base.unwrap_or(&container.image).split_once('@');
+    let (Some(known), Some((_, running))) = (known, version) else {
         return Vec::new();
     };
+
+    if base.is_some() {
+        let stack = view.stacks().get(&service.stack_id);
+        let application = stack.map_or("", |stack| &stack.name);
+        let notice = base_image_notice(known, running, application, service_subject(service));
+        return Vec::from_iter(notice);
+    }
 
     let mut check = known.clone();
     if container.update_interval().is_none() {

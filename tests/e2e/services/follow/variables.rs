@@ -33,12 +33,15 @@ END
         minictl follow rm shop; minictl env PASSWORD=newer; has URL=db://newer
         (cd /; refuses 'needs its compose files' minictl env -p shop PASSWORD=lost)
         minictl env --no-deploy PASSWORD=newest; rm .env; minictl compose ps
+        prints db://newest minictl compose config; minictl compose build
         key=$(minictl key create --stack shop ci); reader=$(minictl key create --stack shop --read-only reader)
         MINI_HOST= MINI_KEY=$key minictl up -d; has URL=db://newest
         MINI_HOST= MINI_KEY=$key refuses 'not change them' minictl env PASSWORD=mine
         minictl env -p blog TOKEN=hidden
         MINI_HOST= MINI_KEY=$key code 1 grep TOKEN <(MINI_HOST= MINI_KEY=$key minictl env -p blog 2>&1)
-        MINI_HOST= MINI_KEY=$reader refuses read-only minictl env -p shop"#,
+        MINI_HOST= MINI_KEY=$reader refuses read-only minictl env -p shop
+        touch .env; PASSWORD=guess MINI_HOST= MINI_KEY=$reader minictl compose plan 2>../said || true
+        grep "can't read the variables" ../said"#,
     );
 }
 
@@ -62,7 +65,14 @@ fn private_images_need_a_login_that_the_application_was_given() {
         sed -i "s|$IMAGE|$PRIVATE/base|" Dockerfile; push second; code 1 minictl follow now shop
 
         add --login $PRIVATE; prints second page
-        publish worker 2; eventually prints RELEASE=2 minictl compose exec -T worker env"#
+        publish worker 2; eventually prints RELEASE=2 minictl compose exec -T worker env
+
+        # A new base image is reported, and deployed only on request.
+        [ -z "$(minictl outdated --format '{{{{.Service}}}}')" ]; publish base 2
+        prints 'base image: minictl follow now --force shop' minictl outdated
+        prints 'newer base image' problems; prints RELEASE=1 minictl compose exec -T web env
+        minictl follow now --force shop; prints RELEASE=2 minictl compose exec -T web env
+        code 1 grep -i 'base image' <(minictl outdated; problems)"#
     );
     super::finish(start(&cluster, &script));
 }

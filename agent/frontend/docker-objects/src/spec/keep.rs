@@ -17,7 +17,7 @@ pub(super) fn unchanged(requested: &mut ServiceSpec, seen: &ServiceSpec, current
         }};
     }
     keep! { ServiceSpec;
-        value: labels, mode, depends_on, volumes, triggers;
+        value: labels, mode, depends_on, volumes, triggers, base_image;
         as_sent: name, task, endpoint, update, rollback, gate, autoscale, schedule, canary, spelling;
     }
     keep! { EndpointSpec.endpoint;

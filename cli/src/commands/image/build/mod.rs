@@ -54,9 +54,21 @@ pub(crate) fn build_image(
     engine: &Engine,
     request: &Request,
     mode: ProgressMode,
-) -> Result<Image, Failure> {
-    let image = run(engine, request, mode)?.images.pop();
-    image.ok_or_else(|| Failure::new("the build's output is not an image"))
+) -> Result<BuiltImage, Failure> {
+    let mut exported = run(engine, request, mode)?;
+    let image = exported.images.pop();
+    Ok(BuiltImage {
+        image: image.ok_or_else(|| Failure::new("the build's output is not an image"))?,
+        base: exported.base_image,
+    })
+}
+
+/// The result of [`build_image`].
+#[derive(Debug)]
+pub(crate) struct BuiltImage {
+    pub(crate) image: Image,
+    /// See [`Exported::base_image`].
+    pub(crate) base: Option<String>,
 }
 
 /// The build has its own thread. This one draws, and cancels the build on a signal.

@@ -195,6 +195,7 @@ impl RequiredAllowances<'_> {
             depends_on,
             volumes,
             spelling,
+            base_image,
             mode: _,
             update: _,
             rollback: _,
@@ -216,6 +217,10 @@ impl RequiredAllowances<'_> {
         self.credentials(name, &task.container);
         // It changes what Docker's clients read, and then write back with their own rights.
         self.add_unless(spelling.is_empty(), "option", "spelling");
+        // The leader asks its registry for newer versions.
+        if let Some(image) = base_image {
+            self.image(image);
+        }
 
         for Dependency {
             service,

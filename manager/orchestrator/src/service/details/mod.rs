@@ -41,6 +41,7 @@ pub fn of_change(old: &ServiceSpec, new: &ServiceSpec) -> Vec<String> {
         triggers,
         canary,
         spelling: _,
+        base_image: _,
         volumes,
     } = new;
     let mut lines = Lines(Vec::new());
