@@ -61,7 +61,7 @@ pub(crate) struct AddArgs {
     #[arg(long, value_name = "NAME=AMOUNT", value_parser = quota)]
     pub(crate) quota: Vec<(String, u64)>,
     /// Give the application your login for this registry (see 'minictl login'), for its images and
-    /// base images; whoever can push can use it
+    /// base images; anyone who can push can use it
     #[arg(long = "login", value_name = "REGISTRY")]
     pub(crate) logins: Vec<String>,
     /// Read the password or the token for an address such as https://USER@HOST/PATH from standard
@@ -80,7 +80,8 @@ pub(crate) struct PreviewArgs {
     /// Serve the site of branch preview/NAME as NAME.DOMAIN
     #[arg(long, value_name = "DOMAIN")]
     pub(crate) domain: Option<String>,
-    /// Start each preview with a copy of this application's volumes; whoever can push can read them
+    /// Start each preview with a copy of this application's volumes; anyone who can push can
+    /// read them
     #[arg(long, value_name = "APPLICATION")]
     pub(crate) data_from: Option<String>,
     /// Keep at most this many previews; further branches wait [default: 5]

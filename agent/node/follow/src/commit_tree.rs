@@ -14,15 +14,47 @@ const SUBMODULE: &str = "160000";
 /// The most bytes of the paths and patterns that are stored for a follower.
 const MAX_INPUT_BYTES: usize = 8 << 10;
 
-/// `MODE TYPE ID` of each file, link and submodule, by its path. Directories have no entries.
-pub(crate) struct CommitTree(BTreeMap<String, String>);
+/// The attributes that change a file when it is checked out on Linux: see gitattributes(5).
+const CONVERSIONS: [&str; 3] = ["crlf", "ident", "working-tree-encoding"];
+/// The most files of attributes whose content is read, with one process each.
+const MAX_ATTRIBUTE_FILES: usize = 8;
+
+pub(crate) struct CommitTree {
+    /// `MODE TYPE ID` of each file, link and submodule, by its path. Directories have no entries.
+    objects: BTreeMap<String, String>,
+    /// The lines of each `.gitattributes` that convert files, or else its object, by its path.
+    attributes: BTreeMap<String, String>,
+}
 
 impl CommitTree {
     /// Reads the output of `git ls-tree -r -z`.
     pub(crate) fn parse(listing: &str) -> CommitTree {
         let entries = listing.split('\0').filter_map(|line| line.split_once('\t'));
         let entries = entries.map(|(object, path)| (path.to_owned(), object.to_owned()));
-        CommitTree(entries.collect())
+        let objects: BTreeMap<String, String> = entries.collect();
+
+        let mut attributes = objects.clone();
+        attributes.retain(|path, object| {
+            Path::new(path).ends_with(".gitattributes") && !object.starts_with(SUBMODULE)
+        });
+        CommitTree {
+            objects,
+            attributes,
+        }
+    }
+
+    /// Keeps only those lines of the files of attributes that convert files, so that a change of
+    /// another line deploys nothing. `read` returns the content of the file with a path.
+    pub(crate) fn read_attributes<E>(
+        &mut self,
+        read: impl Fn(&str) -> Result<String, E>,
+    ) -> Result<(), E> {
+        for (path, rules) in self.attributes.iter_mut().take(MAX_ATTRIBUTE_FILES) {
+            let converts = |line: &&str| CONVERSIONS.iter().any(|word| line.contains(word));
+            *rules = read(path)?.split_inclusive('\n').filter(converts).collect();
+        }
+        self.attributes.retain(|_, rules| !rules.is_empty());
+        Ok(())
     }
 
     /// Whether this tree, which is that of `head`, has the same `inputs` as the one that they are
@@ -32,13 +64,14 @@ impl CommitTree {
     }
 
     /// Gives the inputs that a reader has reported their checksum. If there are too many to store,
-    /// the whole commit counts.
+    /// whole directories count, or else the whole commit.
     pub(crate) fn seal(&self, mut inputs: Inputs, head: &Head) -> Inputs {
-        let texts = inputs.paths.iter().flat_map(|input| {
-            let below = input.parts.iter().chain(&input.ignored);
-            below.chain([&input.path])
-        });
-        if texts.map(|text| text.len() + 4).sum::<usize>() > MAX_INPUT_BYTES {
+        if stored_bytes(&inputs) > MAX_INPUT_BYTES {
+            for input in &mut inputs.paths {
+                input.ignored.clear();
+            }
+        }
+        if stored_bytes(&inputs) > MAX_INPUT_BYTES {
             inputs.paths = vec![InputPath::default()];
         }
 
@@ -84,7 +117,7 @@ impl CommitTree {
         let path = &input.path;
         let above = Path::new(path).ancestors().filter_map(Path::to_str);
         let mut entries: Vec<_> = above
-            .filter_map(|path| self.0.get_key_value(path))
+            .filter_map(|path| self.objects.get_key_value(path))
             .collect();
 
         // With a pattern that can't be read, more files count than have to.
@@ -101,7 +134,7 @@ impl CommitTree {
     fn attributes(&self, path: &str) -> impl Iterator<Item = (&String, &String)> {
         let directories = Path::new(path).ancestors().skip(1);
         directories.filter_map(|directory| {
-            self.0
+            self.attributes
                 .get_key_value(directory.join(".gitattributes").to_str()?)
         })
     }
@@ -112,9 +145,17 @@ impl CommitTree {
             _ => format!("{directory}/"),
         };
         let from = (Bound::Included(prefix.clone()), Bound::Unbounded);
-        let entries = self.0.range::<String, _>(from);
+        let entries = self.objects.range::<String, _>(from);
         entries.take_while(move |(path, _)| path.starts_with(&prefix))
     }
+}
+
+fn stored_bytes(inputs: &Inputs) -> usize {
+    let texts = inputs.paths.iter().flat_map(|input| {
+        let below = input.parts.iter().chain(&input.ignored);
+        below.chain([&input.path])
+    });
+    texts.map(|text| text.len() + 4).sum()
 }
 
 #[cfg(test)]
@@ -177,6 +218,37 @@ mod tests {
                 "{changed}"
             );
         }
+    }
+
+    #[test]
+    fn only_attributes_that_convert_files_make_a_difference() {
+        let head = Head::default();
+        let inputs = tree("README.md", "100644").seal(inputs(), &head);
+
+        for (rules, is_same) in [("*.psd binary\n", true), ("* text eol=crlf\n", false)] {
+            let mut tree = tree(".gitattributes", "100644");
+            tree.read_attributes(|_| Ok::<_, ()>(rules.to_owned()))
+                .unwrap();
+            assert_eq!(tree.has_same(&inputs, &head), is_same, "{rules}");
+        }
+    }
+
+    #[test]
+    fn a_long_dockerignore_makes_only_its_context_count() {
+        let head = Head::default();
+        let context = InputPath {
+            path: "apps/shop".to_owned(),
+            ignored: vec!["a-pattern".to_owned(); 1000],
+            ..InputPath::default()
+        };
+        let inputs = Inputs {
+            paths: vec![context],
+            ..Inputs::default()
+        };
+        let inputs = tree("README.md", "100644").seal(inputs, &head);
+
+        assert!(tree("NOTES.md", "100644").has_same(&inputs, &head));
+        assert!(!tree("apps/shop/a", "100644").has_same(&inputs, &head));
     }
 
     #[test]

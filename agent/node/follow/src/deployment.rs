@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use model::following::{DeployAttempt, Follower, Head, Inputs, Repository, TAGS};
 use orchestrator::following::{
-    Work, begin_attempt, due_work, inputs_to_skip, newest_match, note_attempt, plan_retry,
-    skip_head,
+    Progress, Work, begin_attempt, due_work, gives_way, inputs_to_skip, newest_match, note_attempt,
+    plan_retry, skip_head,
 };
 
 use crate::commit_tree::CommitTree;
@@ -17,10 +17,6 @@ use crate::now;
 use crate::output::Ended;
 use crate::store::Store;
 use crate::workspace::{BuildTurn, Workspace};
-
-/// A deployment that has printed nothing for so many intervals may be stuck.
-const SILENT_INTERVALS: u32 = 4;
-const LONGEST_SILENCE: Duration = Duration::from_mins(2);
 
 /// A commit that is checked out, and is to be deployed.
 pub struct Commit<'a> {
@@ -56,6 +52,11 @@ impl Commit<'_> {
         let sealed = self.files.seal(inputs, &self.head);
         *self.inputs.lock().unwrap_or_else(PoisonError::into_inner) = Some(sealed);
         Ok(())
+    }
+
+    fn is_building(&self) -> bool {
+        let turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        turn.is_some()
     }
 }
 
@@ -194,7 +195,17 @@ impl Deployment<'_> {
         commit: Commit<'_>,
         deploy: Deploy<'_>,
     ) -> Result<Option<DeployAttempt>, Error> {
-        let Some(result) = deploy(&commit, &|silence| self.gives_way(silence)) else {
+        let began = Instant::now();
+        let should_end = |silence| {
+            let build_time = commit.is_building().then(|| began.elapsed());
+            let progress = Progress {
+                silence,
+                build_time,
+            };
+            let following = self.store.load();
+            following.is_ok_and(|following| gives_way(&following, self.name, progress, now()))
+        };
+        let Some(result) = deploy(&commit, &should_end) else {
             return Ok(None);
         };
 
@@ -228,20 +239,6 @@ impl Deployment<'_> {
         let found = newest_match(&self.follower.spec.reference, &tags).map(|head| head.reference);
         let any = || tags.into_keys().find(|name| name.starts_with(TAGS));
         Ok(found.or_else(any).unwrap_or_default())
-    }
-
-    /// Whether a deployment that has printed nothing for this time should end because other work is
-    /// due. That may be the fix for a task that no node can run.
-    fn gives_way(&self, silence: Duration) -> bool {
-        let tolerated = self
-            .follower
-            .spec
-            .interval()
-            .saturating_mul(SILENT_INTERVALS);
-        silence >= tolerated.min(LONGEST_SILENCE)
-            && self.store.follower(self.name).is_ok_and(|stored| {
-                due_work(&stored, now()).is_some_and(|work| work != Work::Again)
-            })
     }
 
     /// Stores that an attempt begins. Returns false if other work has become due meanwhile.

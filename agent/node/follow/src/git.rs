@@ -200,7 +200,15 @@ impl Remote {
     pub(crate) fn tree(&self, commit: &str, clone: &Path) -> Result<CommitTree, Error> {
         let checkout = Checkout { clone, tree: None };
         let listing = self.git(&["ls-tree", "-r", "-z", commit], Some(checkout))?;
-        Ok(CommitTree::parse(&listing))
+        let mut tree = CommitTree::parse(&listing);
+
+        tree.read_attributes(|path| {
+            self.git(
+                &["cat-file", "blob", &format!("{commit}:{path}")],
+                Some(checkout),
+            )
+        })?;
+        Ok(tree)
     }
 
     /// Makes `tree` a directory with the files of a commit that was [fetched](Self::fetch).

@@ -20,6 +20,7 @@ const ERROR_CHARS: usize = 400;
 const TIME_LIMIT: Duration = Duration::from_hours(1);
 /// The time that a cancelled deployment gets to undo its work.
 const CANCEL_TIME: Duration = Duration::from_mins(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of a deployment.
 #[derive(Clone, Debug, Default)]
@@ -43,8 +44,8 @@ impl Ended {
 /// Runs a `minictl` that deploys. Returns `None` if a signal
 /// has ended it, such as that of a shutdown.
 ///
-/// Each time that it has been silent for a second, `gives_way` is called with the whole length of
-/// that silence. If it returns true, the deployment is interrupted.
+/// Once a second, `gives_way` is called with the time for which the deployment has printed nothing.
+/// If it returns true, the deployment is interrupted.
 pub fn run_logged(
     mut command: Command,
     gives_way: &dyn Fn(Duration) -> bool,
@@ -68,25 +69,29 @@ pub fn run_logged(
     let mut is_cancelled = false;
     let mut has_given_way = false;
     let mut last_output = Instant::now();
+    let mut last_poll = Instant::now();
     loop {
         if Instant::now() >= deadline {
             stop(&child, is_cancelled)?;
             is_cancelled = true;
             deadline = Instant::now() + CANCEL_TIME;
         }
-        match chunks.recv_timeout(Duration::from_secs(1)) {
+        match chunks.recv_timeout(POLL_INTERVAL) {
             Ok(chunk) => {
                 log.extend(chunk);
                 log.drain(..log.len().saturating_sub(LOG_BYTES));
                 last_output = Instant::now();
             }
-            Err(RecvTimeoutError::Timeout) if child.try_wait()?.is_none() => {
-                if !is_cancelled && gives_way(last_output.elapsed()) {
-                    has_given_way = true;
-                    deadline = Instant::now();
-                }
-            }
+            Err(RecvTimeoutError::Timeout) if child.try_wait()?.is_none() => {}
             Err(_) => break,
+        }
+
+        if !is_cancelled && last_poll.elapsed() >= POLL_INTERVAL {
+            last_poll = Instant::now();
+            if gives_way(last_output.elapsed()) {
+                has_given_way = true;
+                deadline = Instant::now();
+            }
         }
     }
 

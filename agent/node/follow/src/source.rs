@@ -51,7 +51,7 @@ impl Source {
     /// one.
     pub fn default_name(&self) -> String {
         let path = match self.directory.as_str() {
-            "" => self.url.trim_end_matches('/').trim_end_matches(".git"),
+            "" => without_ending(&self.url),
             directory => directory,
         };
         let last = path.rsplit(['/', ':']).find(|part| !part.is_empty());
@@ -105,6 +105,24 @@ impl Source {
             user(self).is_some_and(|own| own.is_empty()) || user(self) == user(earlier);
         if self.public_url() == earlier.public_url() && is_same_user && !self.has_password() {
             self.url.clone_from(&earlier.url);
+        }
+    }
+
+    /// Takes over the spelling of a `known` address without a login, if that is the same
+    /// repository. Forges accept theirs with and without `.git`.
+    pub fn spell_like(&mut self, known: &str) {
+        if self.local_path().is_some() {
+            let directory = |source: &Source| {
+                let path = source.local_path()?;
+                let top = path.parent().filter(|_| path.ends_with(".git"));
+                Some(top.unwrap_or(path).to_owned())
+            };
+            if directory(self) == directory(&Source::at(known)) {
+                known.clone_into(&mut self.url);
+            }
+        } else if without_ending(&self.public_url()) == without_ending(known) {
+            let ending = &known[without_ending(known).len()..];
+            self.url = format!("{}{ending}", without_ending(&self.url));
         }
     }
 
@@ -181,6 +199,10 @@ impl FromStr for Source {
     }
 }
 
+fn without_ending(url: &str) -> &str {
+    url.trim_end_matches('/').trim_end_matches(".git")
+}
+
 /// Completes the name of a branch, or a pattern. A pattern with a slash, such as
 /// `preview/*`, is one of branches, and any other, such as `v*`, is one of tags.
 fn full_name(name: &str) -> String {
@@ -234,6 +256,25 @@ mod tests {
             let server = source(url).server();
             let found = server.as_ref().map(|server| (&*server.host, server.port));
             assert_eq!(found, expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn a_repository_keeps_the_spelling_that_it_was_first_given() {
+        for (url, known, expected) in [
+            ("git@host:shop", "git@host:shop.git", "git@host:shop.git"),
+            (
+                "https://me:x@host/shop.git/",
+                "https://host/shop",
+                "https://me:x@host/shop",
+            ),
+            ("file:///srv/shop/.git", "/srv/shop/", "/srv/shop/"),
+            ("/srv/shop.git", "/srv/shop", "/srv/shop.git"),
+            ("git@host:blog", "git@host:shop.git", "git@host:blog"),
+        ] {
+            let mut source = source(url);
+            source.spell_like(known);
+            assert_eq!(source.url, expected);
         }
     }
 

@@ -88,12 +88,12 @@ impl Workspace {
         Ok(private(&self.data.join(CLONES))?.join(&self.id))
     }
 
-    /// Waits until nobody else uses the clone.
+    /// Waits until no other process uses the clone.
     pub(crate) fn lock_clone(&self) -> io::Result<Lock> {
         Lock::wait(open_lock(&self.run.join(&self.id), "lock")?)
     }
 
-    /// Returns `None` if somebody uses the clone.
+    /// Returns `None` if another process uses the clone.
     pub(crate) fn try_lock_clone(&self) -> io::Result<Option<Lock>> {
         Lock::attempt(open_lock(&self.run.join(&self.id), "lock")?)
     }

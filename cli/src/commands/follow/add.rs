@@ -29,11 +29,19 @@ pub(super) fn add(args: &AddArgs, invocation: &Invocation) -> Outcome {
         None if source.has_previews() => format!("{}-preview", source.default_name()),
         None => source.default_name(),
     })?;
-    let spec = follower_spec(args, &source, invocation)?;
+    let mut spec = follower_spec(args, &source, invocation)?;
     refuse_project(&name, invocation)?;
     let store = Store::new(single::ensure(invocation)?);
 
     let mut following = store.load()?;
+    // A second spelling would get a second key and a second clone.
+    if !following.repositories.contains_key(&spec.repository) {
+        for known in following.repositories.keys() {
+            source.spell_like(known);
+        }
+        spec.repository = source.public_url();
+    }
+
     if let Some(known) = following.followers.get(&name) {
         check_change(&name, known, &source, args.name.is_some())?;
     } else if source.has_previews() && names_in_use(store.client())?.contains(&name) {
@@ -111,7 +119,7 @@ fn check_change(
 fn check_data_source(stack: &str, store: &Store) -> Result<(), Failure> {
     if store.client().find_stack(stack)?.is_none() {
         return Err(Failure::new(format!(
-            "there is no stack {stack} to copy data from; see `minictl stack ls`"
+            "--data-from: stack {stack} doesn't exist; see `minictl stack ls`"
         )));
     }
     warn(&format!(

@@ -8,6 +8,7 @@ use client::Client;
 use follow::{Store, Workspace};
 
 use crate::cluster_volumes;
+use crate::commands::stack::source::stored_variables;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 
@@ -19,7 +20,11 @@ pub(crate) fn check(address: &str, invocation: &Invocation) -> Outcome {
 
     // A preview is removed with its data, so it must not take over anybody else's.
     let names = LazyCell::new(|| names_in_use(store.client()));
-    let is_taken = |name: &str| names.as_ref().map_or(true, |names| names.contains(name));
+    let is_taken = |name: &str| {
+        let is_free = names.as_ref().is_ok_and(|names| !names.contains(name))
+            && stored_variables(store.client(), name, false).is_ok_and(|all| all.is_empty());
+        !is_free
+    };
 
     let workspace = Workspace::of(&config, address);
     follow::check::check(&store, address, &following, &workspace, &is_taken)?;

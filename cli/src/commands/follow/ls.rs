@@ -67,10 +67,9 @@ pub(super) fn status(store: &Store, name: &str, follower: &Follower) -> Result<S
         return Ok(first.map_or("makes previews".to_owned(), |why| format!("preview {why}")));
     }
 
-    let is_running = follower.attempt.iter().any(|last| last.ended_at.is_none());
     match due_work(follower, SystemTime::now().into()) {
         Some(Work::Remove) => return Ok("being removed with its branch".to_owned()),
-        Some(Work::Ordered(_) | Work::NewHead) if !is_running => return Ok("queued".to_owned()),
+        Some(Work::Ordered(_) | Work::NewHead) if !follower.is_deploying() => return queued(store),
         _ => {}
     }
     let Some(attempt) = &follower.attempt else {
@@ -90,13 +89,13 @@ pub(super) fn status(store: &Store, name: &str, follower: &Follower) -> Result<S
         .unwrap_or_default()
         .deployments;
     Ok(match history.first() {
-        None => "removed by hand, until the next commit".to_owned(),
+        None => "removed by hand, until a commit changes it".to_owned(),
         // A commit that changes no service has no deployment of its own.
         Some(newest) if newest.meta.created_at <= ended_at || newest.reason == AUTOMATIC_UPDATE => {
             let mut status = format!("deployed {} ago", age(ended_at));
             let head = follower.handled.as_ref();
             if attempt.is_chosen {
-                status += ", chosen by hand until the next commit";
+                status += ", chosen by hand until a commit changes it";
             } else if let Some(tag) = head.and_then(|head| head.reference.strip_prefix(TAGS)) {
                 status += &format!(" as {tag}");
             }
@@ -110,8 +109,21 @@ pub(super) fn status(store: &Store, name: &str, follower: &Follower) -> Result<S
             status
         }
         Some(newest) if newest.rollback_to.is_some() => {
-            "rolled back by hand, until the next commit".to_owned()
+            "rolled back by hand, until a commit changes it".to_owned()
         }
-        Some(_) => "replaced by hand, until the next commit".to_owned(),
+        Some(_) => "replaced by hand, until a commit changes it".to_owned(),
+    })
+}
+
+/// Commits are built one at a time, so this names those that are being deployed.
+fn queued(store: &Store) -> Result<String, Failure> {
+    let mut followers = store.load()?.followers;
+    followers.retain(|_, follower| follower.is_deploying());
+
+    let names = Vec::from_iter(followers.into_keys());
+    Ok(if names.is_empty() {
+        "queued".to_owned()
+    } else {
+        format!("queued behind {}", names.join(", "))
     })
 }

@@ -123,8 +123,9 @@ fn mounted_volumes(
     stack: &str,
 ) -> Result<BTreeMap<(String, String), String>, Failure> {
     let view = client.find_stack(stack)?;
-    let view =
-        view.ok_or_else(|| format!("there is no stack {stack} to copy data from; deploy it"))?;
+    let view = view.ok_or_else(|| {
+        format!("can't copy the data of stack {stack}, which doesn't exist; deploy it")
+    })?;
 
     let mut volumes = BTreeMap::new();
     for service in view.services.into_iter().filter_map(|view| view.service) {

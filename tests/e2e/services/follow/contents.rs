@@ -36,7 +36,7 @@ fn a_commit_removes_and_renames_services_but_replaces_no_data() {
         minictl follow now --ignore-warnings shop; code 1 minictl compose exec -T database cat /db/table
         eventually prints 'no longer uses volume shop_data' problems
         prints 'no longer uses volume shop_cache' problems
-        minictl volume rm --node node1 shop_cache; eventually code 1 grep shop_cache <(problems)
+        minictl volume rm --node node1 shop_cache; is_forgotten() { ! problems | grep shop_cache; }; eventually is_forgotten
 
         # One folder goes, and later another one comes.
         write '' '  wiki: {<<: *idle, volumes: [./wiki:/data]}'; minictl follow now shop
@@ -108,7 +108,7 @@ fn a_commit_to_other_files_undoes_no_rollback() {
         echo notes >apps/shop/NOTES.md; touch shop/unread; push readme
         minictl follow now shop; shows shop one; prints 'rolled back by hand' status
 
-                # A commit that changes nothing is taken back.
+        # A broken commit is reverted.
         echo '  wrong' >>shop/compose.yaml; push top; code 1 minictl follow now shop
         git checkout HEAD~ shop/compose.yaml; ln -s page apps/blog/link; push top
         minictl follow now shop; shows shop one; eventually minictl doctor
@@ -138,7 +138,16 @@ fn a_file_that_stands_in_for_another_is_never_deployed() {
         sops encrypt --in-place --age "$(public_key)" conf/app.yaml
         echo '    volumes: [./conf:/conf:ro]' >>compose.yaml; is_refused 'conf/app.yaml is encrypted'
         printf '    configs: [app]\nconfigs: {app: {file: conf/app.yaml}}\n' >>compose.yaml; is_refused 'conf/app.yaml is encrypted'
+                printf '    configs: [app]\n    secrets: [app]\nconfigs: {app: {file: conf/app.yaml}}\nsecrets: {app: {file: conf/app.yaml}}\n' >>compose.yaml
+        is_refused 'is encrypted'
         echo '    volumes: [~/data:/data]' >>compose.yaml; is_refused '~'
+
+        # An editor on Windows has saved a pointer, and a large file has its metadata at the end.
+        git cat-file blob HEAD:logo.png | sed 's/$/\r/' >logo.jpg
+        echo '    volumes: [./logo.jpg:/srv/logo.jpg:ro]' >>compose.yaml; is_refused 'logo.jpg is in Git LFS'; rm logo.jpg
+        seq 60000 | sed 's/.*/key&_unencrypted: value/' >large.yaml; echo 'key: value' >>large.yaml
+        sops encrypt --in-place --age "$(public_key)" large.yaml
+        echo '    volumes: [./large.yaml:/large.yaml:ro]' >>compose.yaml; is_refused 'large.yaml is encrypted'; rm large.yaml
 
         # The advice works.
         echo 'COPY . /all' >>Dockerfile; echo '*.png' >.dockerignore
@@ -172,5 +181,54 @@ fn what_fails_before_it_changes_anything_is_tried_again() {
         refuses 'push a fix' minictl follow now shop; count=$(deployments)
         refuses 'push a fix' minictl follow now shop; [ $(deployments) = $count ]
         minictl follow rm shop; minictl down; minictl network rm shared"#,
+    );
+}
+
+#[test]
+fn a_commit_to_any_file_that_the_compose_file_names_is_deployed() {
+    on_server(
+        r#"
+        create_forge; mkdir app parts; echo one >app/note
+        cat >app/compose.yaml <<END
+include: [../parts/included.yaml]
+services:
+  extended: {extends: {file: ../parts/base.yaml, service: base}, volumes: ['\${PWD}:\${PWD}:ro'], working_dir: '\${PWD}'}
+END
+        printf '%s\n' "$IDLE" 'services: {included: {<<: *idle, environment: [V=1]}}' >parts/included.yaml
+        printf '%s\n' "$IDLE" 'services: {base: {<<: *idle, environment: [V=1]}}' >parts/base.yaml
+        deploy() { push next; minictl follow now shop; }
+        inside() { minictl compose -p shop exec -T "$@"; }
+        push first; minictl follow add $HTTPS#main:app --name shop --interval 24h $ALLOW
+
+        sed -i s/V=1/V=2/ parts/included.yaml; deploy; prints V=2 inside included env
+        sed -i s/V=1/V=3/ parts/base.yaml; deploy; prints V=3 inside extended env
+        echo two >app/note; deploy; prints two inside extended cat note"#,
+    );
+}
+
+#[test]
+fn the_folders_of_a_repository_build_one_at_a_time_and_share_no_data_unawares() {
+    on_server(
+        r#"
+        create_forge; mkdir shop blog
+        for name in shop blog; do
+            echo "FROM $IMAGE" >$name/Dockerfile
+            printf '%s\n' "$IDLE" 'services: {web: {<<: *idle, build: .}}' >$name/compose.yaml
+        done
+        push first
+        for name in shop blog; do minictl follow add $HTTPS#main:$name --interval 24h $ALLOW; done
+        deploy() { push next; minictl follow now shop & minictl follow now blog; wait $!; }
+
+        # Each build notes when it begins and ends. Sorted by time, their lines don't alternate.
+        for name in shop blog; do
+            echo "RUN for step in 1 2; do echo \$(cut -d' ' -f1 /proc/uptime) $name >>/times; sleep 1; done" >>$name/Dockerfile
+        done
+        deploy
+        for name in shop blog; do minictl compose -p $name exec -T web cat /times; done >../times
+        [ $(sort -n ../times | cut -d' ' -f2 | uniq | wc -l) = 2 ]
+
+        mount_shared() { sed -i 's|build: \.|&, volumes: [../shared:/shared]|' $1/compose.yaml; push next; }
+        mount_shared shop; minictl follow now shop
+        mount_shared blog; refuses 'it is not shared' minictl follow now blog"#,
     );
 }

@@ -79,15 +79,44 @@ fn the_author_of_a_preview_gets_no_other_application_and_no_key() {
         sed -i 's/^  db:/    env_file: secret.env\n&/' compose.yaml; is_refused 'a preview has no key'
         git push -q origin :preview/bad; minictl follow now shop-preview
 
-                        add --domain test; branch shop mine; refuses 'shop.test belongs to another' minictl follow now shop-preview
+        add --domain test; branch shop mine; refuses 'shop.test belongs to another' minictl follow now shop-preview
         git push -q origin :preview/shop; minictl follow now shop-preview
-
 
         # Its name is that of an application with data.
         printf '%s\n' "$IDLE" 'services: {{db: {{<<: *idle, volumes: [data:/data]}}}}' 'volumes: {{data: }}' >../other.yaml
         minictl up -d -f ../other.yaml -p shop-preview-old; minictl down -p shop-preview-old
-                refuses 'name of an application' add --name shop-preview-old
+        refuses 'name of an application' add --name shop-preview-old
         branch old old; prints 'rename the branch' with_stderr minictl follow now shop-preview
-        git push -q origin :preview/old; minictl follow now shop-preview; prints shop-preview-old_data minictl volume ls"#
+        git push -q origin :preview/old; minictl follow now shop-preview; prints shop-preview-old_data minictl volume ls
+
+        minictl env -p shop-preview-next TOKEN=of-another
+        branch next next; prints 'rename the branch' with_stderr minictl follow now shop-preview
+        git push -q origin :preview/next; minictl follow now shop-preview; prints TOKEN minictl env -p shop-preview-next"#
+    ));
+}
+
+#[test]
+fn a_preview_makes_no_backups() {
+    on_server(&format!(
+        r#"{SHOP}
+        echo RESTIC_PASSWORD=swordfish >password; echo 'secrets: {{keys: {{file: password}}}}' >>compose.yaml
+        sed -i "s|{{name: shop_rows}}|{{name: shop_rows, x-backup: {{repo: $(realpath ..)/backups, schedule: '* * * * *', secret: keys}}}}|" compose.yaml
+        branch hats hats; add --domain preview.test; prints hats page_of hats
+
+        code 1 minictl volume backup shop-preview-hats_shop_rows; [ ! -e ../backups ]"#
+    ));
+}
+
+#[test]
+fn a_build_that_never_ends_goes_with_its_branch() {
+    on_server(&format!(
+        r#"{SHOP}
+        minictl follow add "$HTTPS#preview/*" --interval 1s $ALLOW --domain preview.test; cp Dockerfile ..
+        echo 'RUN while :; do echo busy; sleep 0.2; done' >>Dockerfile; branch endless endless
+        eventually prints deploying status
+
+        cp ../Dockerfile .; push second; eventually prints 'queued behind shop-preview-endless' status
+        git push -q origin :preview/endless; eventually prints second page
+        is_gone() {{ ! minictl follow ls | grep endless; }}; eventually is_gone"#
     ));
 }
