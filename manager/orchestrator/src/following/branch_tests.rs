@@ -187,7 +187,9 @@ fn the_build_of_a_preview_gives_way_to_production() {
     };
     assert!(!ends_after(&following, Some(30)));
 
-    following.followers.get_mut("shop-b").unwrap().preview = None;
+    let production = following.followers.get_mut("shop-b").unwrap();
+    production.preview = None;
+    production.spec.previews = None;
     let ends = [Some(1), Some(2), None].map(|minutes| ends_after(&following, minutes));
     assert_eq!(ends, [false, true, false]);
 }
