@@ -113,14 +113,29 @@ pub fn choose<'a>(
                 "it has no backup from the same instant as the other volumes of its service; choose another time, or restore each with --only",
             ))
         }
-        BackupSelector::Until(time) => own
-            .filter(|backup| backup.taken_at <= time)
-            .max_by_key(|backup| backup.taken_at)
-            .ok_or_else(|| missing("all of its backups are newer")),
+                BackupSelector::Until(time) => last_until(time, own).ok_or_else(|| {
+            missing(&match last_until(time, backups.iter()) {
+                Some(other) => format!(
+                    "all of its own backups are newer; backup {id} is old enough, but was made by an earlier volume on {}; to restore that, use `--backup {id}` instead of --at",
+                    other.host,
+                    id = other.short_id()
+                ),
+                None => "all of its backups are newer".to_owned(),
+            })
+        }),
         _ => own
             .next_back()
             .ok_or_else(|| missing("its writer has made no backup yet; choose one by its ID")),
     }
+}
+
+fn last_until<'a>(
+    time: Timestamp,
+    backups: impl Iterator<Item = &'a Backup>,
+) -> Option<&'a Backup> {
+    backups
+        .filter(|backup| backup.taken_at <= time)
+        .max_by_key(|backup| backup.taken_at)
 }
 
 #[cfg(test)]
@@ -148,6 +163,19 @@ mod tests {
             last_good: Some(Timestamp::from_millis(1)),
             ..History::default()
         }
+    }
+
+    #[test]
+    fn a_backup_from_before_a_take_over_is_offered() {
+        let mut all = backups();
+        all[0].owner_id = "earlier".to_owned();
+        let wanted = BackupSelector::Until(all[0].taken_at);
+
+        let refusal = choose(&all, &wanted, Some("ours"), "ours", &after_a_backup()).unwrap_err();
+        assert!(
+            refusal.message.contains(&format!("--backup {}", all[0].id)),
+            "{refusal}"
+        );
     }
 
     #[test]
