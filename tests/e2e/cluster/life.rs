@@ -128,11 +128,8 @@ fn a_cluster_is_created_step_by_step_and_survives_its_leader() {
         status.stdout.contains("4 managers, quorum 3").then_some(())
     });
     cluster.on("node2", "node demote node4").ok();
-    // This works when the node has left the managers, even if it does not know that yet.
-    cluster.eventually("node4 is removed", || {
-        let removed = cluster.on("node2", "node rm --force node4");
-        (removed.code == 0).then_some(())
-    });
+    // This waits until the node has left the managers, even if it does not know that yet.
+    cluster.on("node2", "node rm --force node4").ok();
     cluster.eventually("node4 has no manager any more", || {
         let refused = cluster.on("node4", "node ls");
         refused.stderr.contains("is a worker").then_some(())

@@ -10,6 +10,7 @@ use orchestrator::data;
 use std::time::Duration;
 use store::{Change, View};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::Status;
 
 use super::diagnose;
@@ -19,6 +20,9 @@ use super::problems::Problems;
 use crate::manager::Manager;
 use removal::Step;
 pub(crate) use removal::{depart, remove as forget, unfinished};
+
+/// How long a removal waits until a node that was just demoted has left the managers.
+const DEMOTION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How often to check, at least, whether the tasks of a node have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -128,6 +132,7 @@ pub(crate) async fn remove(
 ) -> Result<RemoveNodeReply, Status> {
     let mut version = manager.replica().version();
     let mut id = request.node.clone();
+    let began = Instant::now();
     loop {
         version.borrow_and_update();
         let view = manager.replica().view();
@@ -139,6 +144,10 @@ pub(crate) async fn remove(
         }
         let node = find_node(&view, &id)?;
         id.clone_from(&node.id);
+        if removal::is_being_demoted(node) && began.elapsed() < DEMOTION_TIMEOUT {
+            wait_for_change(manager, &mut version).await?;
+            continue;
+        }
         let has_session = manager.sessions().streams(&id).is_some();
         if !has_session && removal::needs_handover(&view, node, request) {
             // It connects or counts as down soon. Only then is it known whether it can hand over.

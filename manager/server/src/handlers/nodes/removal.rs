@@ -210,9 +210,18 @@ pub(crate) fn remove(view: &View, node: &Node) -> Result<Vec<Change>, Status> {
     Ok(changes)
 }
 
+pub(super) fn is_being_demoted(node: &Node) -> bool {
+    node.spec.role() != NodeRole::Manager && node.member.is_some()
+}
+
 fn may_go(node: &Node, suspected: bool, force: bool) -> Result<(), Status> {
     let name = &node.description.hostname;
-    if node.spec.role() == NodeRole::Manager || node.member.is_some() {
+    if is_being_demoted(node) {
+        return Err(Status::failed_precondition(format!(
+            "{name} is still being demoted; try again when `minictl node ls` no longer shows it as a manager"
+        )));
+    }
+    if node.spec.role() == NodeRole::Manager {
         return Err(Status::failed_precondition(format!(
             "{name} is a manager: demote it first (`minictl node demote {name}`)"
         )));
