@@ -40,24 +40,34 @@ pub fn check(
             Duration::from_millis(document.after_ms),
             now,
             explain,
-        )
+        );
+        if document.webhook.is_none() {
+            document.tracker.queue.clear();
+        }
     })?;
     deliver(store, &document)
 }
 
 /// Sends the queued notices and then the heartbeat, and records the result. There is no heartbeat
-/// while the webhook fails, so that its receiver notices that too.
+/// while the webhook fails, so that its receiver notices that too. Without a webhook, a missing
+/// heartbeat is also the only way to report a problem.
 fn deliver(store: &Store, document: &Document) -> Result<(), Error> {
     let Document { name, tracker, .. } = document;
-    let (receipt, failure) = send_queue(tracker, |notices, omitted| {
-        let message = Message::of(notices, omitted, name, document.format);
-        document.webhook.request(Some(message))
-    });
-    if !receipt.accepted.is_empty() {
-        store.record(|document| document.tracker.acknowledge(&receipt))?;
+    let mut error = None;
+    if let Some(webhook) = &document.webhook {
+        let (receipt, failure) = send_queue(tracker, |notices, omitted| {
+            let message = Message::of(notices, omitted, name, document.format);
+            webhook.request(Some(message))
+        });
+        if !receipt.accepted.is_empty() {
+            store.record(|document| document.tracker.acknowledge(&receipt))?;
+        }
+        error = failure.map(|reason| ("alerts are", reason));
     }
-    let mut error = failure.map(|reason| ("alerts are", reason));
+
+    let has_untold_problem = document.webhook.is_none() && tracker.has_firing();
     if error.is_none()
+        && !has_untold_problem
         && let Some(url) = &document.heartbeat
     {
         error = url
@@ -74,15 +84,18 @@ fn deliver(store: &Store, document: &Document) -> Result<(), Error> {
 
 /// Sends a test message, and returns the webhook that has accepted it.
 pub fn send_test(store: &Store) -> Result<SecretUrl, Error> {
+    let document = store.load()?.ok_or(Error::Off)?;
+    let webhook = document.webhook.ok_or(Error::NoWebhook)?;
+
     let mut id = 0;
-    let document = store.record(|document| {
+    store.record(|document| {
         id = document
             .tracker
             .push(Notice::default(), Timestamp::now().into());
         document.error = None;
     })?;
     wait_for_leader(store, id)?;
-    Ok(document.webhook)
+    Ok(webhook)
 }
 
 fn wait_for_leader(store: &Store, id: i64) -> Result<(), Error> {

@@ -23,7 +23,7 @@ pub enum Error {
     /// The subject with this name has no such acknowledgement.
     #[error("{0} has no such acknowledgement; see `minictl doctor`")]
     NotAcknowledged(String),
-    /// The first settings lack a webhook.
+    /// Something needs a webhook, and none is set.
     #[error("there is no webhook yet; add --webhook URL")]
     NoWebhook,
     /// A request to the managers has failed.

@@ -28,23 +28,24 @@ pub struct Settings {
 /// Switches alerts on, or changes their settings.
 pub fn configure(store: &Store, new: &Settings) -> Result<(), Error> {
     store.configure(|old| {
-        if old.is_none() && new.webhook.is_none() {
-            return Err(Error::NoWebhook);
-        }
-
         let old = old.unwrap_or_else(|| Document {
             name: CLUSTER_NAME.to_owned(),
             after_ms: DEFAULT_AFTER_MS,
             ..Document::default()
         });
-        Ok(Document {
+        let document = Document {
             name: new.name.clone().unwrap_or(old.name),
-            webhook: new.webhook.clone().unwrap_or(old.webhook),
+            webhook: new.webhook.clone().or(old.webhook),
             format: new.format.unwrap_or(old.format),
             after_ms: new.after_ms.unwrap_or(old.after_ms),
             announces: new.announces.unwrap_or(old.announces),
             heartbeat: new.heartbeat.clone().unwrap_or(old.heartbeat),
             ..old
-        })
+        };
+
+        if document.webhook.is_none() && (document.heartbeat.is_none() || document.announces) {
+            return Err(Error::NoWebhook);
+        }
+        Ok(document)
     })
 }

@@ -17,8 +17,8 @@ use crate::webhook::SecretUrl;
 pub struct Document {
     /// The name of the cluster in messages.
     pub name: String,
-    /// The URL that gets the alerts.
-    pub webhook: SecretUrl,
+    /// The URL that gets the alerts; `None` if there is only a heartbeat.
+    pub webhook: Option<SecretUrl>,
     /// The kind of message that the webhook expects.
     pub format: Format,
     /// The URL that is requested after each check.

@@ -164,6 +164,12 @@ impl Tracker {
         course.is_some_and(|course| course.is_firing)
     }
 
+    /// Whether any problem was reported, and its end was not.
+    pub(crate) fn has_firing(&self) -> bool {
+        let mut courses = self.problems.values().flat_map(|kinds| kinds.values());
+        courses.any(|course| course.is_firing)
+    }
+
     /// Queues a notice, and returns its ID.
     pub(crate) fn push(&mut self, notice: Notice, now: Timestamp) -> i64 {
         // With the time, IDs are not used again after alerts were switched off and on.

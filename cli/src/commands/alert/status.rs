@@ -16,7 +16,12 @@ pub(crate) fn status(invocation: &Invocation) -> Outcome {
     let tracker = stored.tracker;
     let mut lines = vec![
         ("Name:", stored.name),
-        ("Webhook:", stored.webhook.to_string()),
+        (
+            "Webhook:",
+            stored
+                .webhook
+                .map_or("none".to_owned(), |webhook| webhook.to_string()),
+        ),
         ("Format:", format!("{:?}", stored.format).to_lowercase()),
         ("After:", rough(Duration::from_millis(stored.after_ms))),
         (
