@@ -308,3 +308,24 @@ impl Stream {
         Poll::Ready(data.map(|data| data.map(Frame::data)))
     }
 }
+
+/// Reads the small body of a request that is refused. An HTTP/2 stream that ends before its body is
+/// reset (RFC 9113, section 8.1), and curl then reports an error in place of the response.
+pub(crate) async fn discard(mut body: Incoming) {
+    const MAX_BYTES: u64 = 64 << 10;
+    const TIMEOUT: Duration = Duration::from_secs(1);
+
+    if body.is_end_stream()
+        || body
+            .size_hint()
+            .upper()
+            .is_none_or(|bytes| bytes > MAX_BYTES)
+    {
+        return;
+    }
+    let read = async {
+        while let Some(Ok(_)) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {}
+    };
+    // The refusal is sent either way.
+    let _ = tokio::time::timeout(TIMEOUT, read).await;
+}

@@ -34,6 +34,11 @@ pub(super) struct RequestTarget<'a> {
     pub(super) decoded: &'a str,
 }
 
+/// Whether a request is that of a certificate authority, which the ingress answers itself.
+pub(super) fn is_challenge(target: &Target, asked: &RequestTarget<'_>) -> bool {
+    !target.thumbprint.is_empty() && path::is_below(asked.decoded, CHALLENGES)
+}
+
 /// Applies the rules that need no credentials.
 pub(super) fn screen(
     target: &Target,
@@ -41,7 +46,7 @@ pub(super) fn screen(
     visitor: &Visitor,
 ) -> Result<(), Reply> {
     let site = &target.site;
-    if !target.thumbprint.is_empty() && path::is_below(asked.decoded, CHALLENGES) {
+    if is_challenge(target, asked) {
         return Err(challenge(
             &asked.decoded[CHALLENGES.len()..],
             &target.thumbprint,

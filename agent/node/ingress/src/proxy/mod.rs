@@ -37,7 +37,7 @@ use crate::server::client_connection::ClientConnection;
 use crate::shares::COMPRESSORS;
 use crate::site::Site;
 use crate::table::Table;
-use crate::upload::Upload;
+use crate::upload::{self, Upload};
 use access::RequestTarget;
 pub(crate) use download::Download;
 use event_stream::EventStream;
@@ -150,16 +150,16 @@ async fn forward(
         path: &path,
         decoded,
     };
-    let target = admit(&asked, &mut parts, record, is_additional)?;
+    let (target, cookies) = match authorize(&asked, &mut parts, record, is_additional).await {
+        Ok(authorized) => authorized,
+        Err(reply) => {
+            if version == Version::HTTP_2 {
+                Box::pin(upload::discard(body)).await;
+            }
+            return Err(reply);
+        }
+    };
     let site = &target.site;
-    let mut cookies = Vec::new();
-    if (!site.passwords.users.is_empty() || site.options.forward_auth.is_some())
-        && site.protects(decoded)
-    {
-        cookies = Box::pin(access::authenticate(&target, &asked, &mut parts, record)).await?;
-    } else {
-        access::remove_approval(&target, &mut parts);
-    }
     address(&target, &asked, &mut parts, upgrade)?;
     let takes_gzip = site.options.compress
         && parts.method != Method::HEAD
@@ -322,7 +322,8 @@ fn admit(
             format!("no service for {} and this path", asked.name),
         )
     })?;
-    record.target = Some(target.clone());
+    // A challenge is no visit of the site.
+    record.target = Some(target.clone()).filter(|target| !access::is_challenge(target, asked));
     record.client.allow_for(target.timeout);
     record.forwarded = headers::visitor(&target.site, &record.client, &parts.headers);
     let is_http2 = parts.version == Version::HTTP_2;
@@ -347,6 +348,26 @@ fn admit(
     };
     to_backend(&mut parts.headers, &origin, target.protocol.is_http2());
     Ok(target)
+}
+
+/// Finds the route of a request, and applies its rules. Also returns the cookies that an
+/// authentication service has set.
+async fn authorize(
+    asked: &RequestTarget<'_>,
+    parts: &mut Parts,
+    record: &mut Record,
+    is_additional: bool,
+) -> Result<(Arc<Target>, Vec<HeaderValue>), Reply> {
+    let target = admit(asked, parts, record, is_additional)?;
+    let site = &target.site;
+    let needs_login = !site.passwords.users.is_empty() || site.options.forward_auth.is_some();
+    if !needs_login || !site.protects(asked.decoded) {
+        access::remove_approval(&target, parts);
+        return Ok((target, Vec::new()));
+    }
+
+    let cookies = Box::pin(access::authenticate(&target, asked, parts, record)).await?;
+    Ok((target, cookies))
 }
 
 /// Makes it a request for the tasks of a route.
