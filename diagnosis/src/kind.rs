@@ -54,7 +54,7 @@ kinds! {
     Follow = "follow", Problem;
     /// The last run of a scheduled job has failed, or is late.
     Job = "job", Problem;
-    /// Most requests to a site fail, or some keep failing.
+    /// A page of a site is broken, most requests to it fail, or some keep failing.
     Requests = "requests", Problem;
     /// A site answers much more slowly than before.
     Slow = "slow", Problem;

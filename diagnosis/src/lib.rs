@@ -29,7 +29,7 @@ mod problem;
 pub mod quorum;
 pub mod requests;
 
-pub use consequences::{attribute_to_nodes, demote_consequences};
+pub use consequences::{attribute_to_dependencies, attribute_to_nodes, demote_consequences};
 pub use exit::exit_meaning;
 pub use kind::{Kind, Severity};
 pub use problem::{Advice, Object, Problem, Subject};

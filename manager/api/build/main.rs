@@ -5,12 +5,13 @@ mod shapes;
 use std::path::Path;
 
 /// The messages that the dashboard sends to its page.
-const AS_JSON: [&str; 14] = [
+const AS_JSON: [&str; 15] = [
     "Overview",
     "NodeSummary",
     "NodeUsage",
     "ServiceSummary",
     "UpdateSummary",
+    "SiteState",
     "RequestCount",
     "TaskSummary",
     "VolumeSummary",
@@ -40,7 +41,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         builder =
             builder.message_attribute(format!("mini.v1.{name}"), "#[derive(serde::Serialize)]");
     }
-    builder.message_attribute("mini.v1.VolumeSummary", "#[derive(Hash)]").message_attribute("mini.v1.SubjectRef", "#[serde(transparent)]")
+    builder
+        .message_attribute("mini.v1.VolumeSummary", "#[derive(Hash)]")
+        .message_attribute("mini.v1.ServiceSummary", "#[derive(Hash)]")
+        .message_attribute("mini.v1.SubjectRef", "#[serde(transparent)]")
         .enum_attribute(
             "mini.v1.SubjectRef.subject",
             r#"#[derive(serde::Serialize, serde::Deserialize)] #[serde(rename_all = "snake_case")]"#,

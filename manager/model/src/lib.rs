@@ -74,7 +74,7 @@ pub use following::Following;
 pub use gate::{GateWait, Latch};
 pub use hook::{Hook, PreStart};
 pub use hosts::{NodeHost, NodeHosts, Presence, Registration};
-pub use http::{HttpRules, Maintenance, ResponseCounts};
+pub use http::{HttpRules, Maintenance, PageProbes, ResponseCounts};
 pub use image::{ClusterImage, ImageBlob};
 pub use key::{BuildSpec, DeployKey};
 pub use meta::Meta;

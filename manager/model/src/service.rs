@@ -91,6 +91,9 @@ pub struct Service {
     /// Set while the operator has stopped or paused it.
     #[prost(message, optional, tag = "90")]
     pub suspension: Option<crate::Suspension>,
+    /// The front pages that its sites have when they work, by the name of the site.
+    #[prost(btree_map = "string, message", tag = "91")]
+    pub usual_pages: BTreeMap<String, crate::http::UsualPage>,
 }
 
 /// The spec of a service.

@@ -136,6 +136,7 @@ pub mod handover;
 pub mod images;
 pub mod keys;
 mod moves;
+pub mod pages;
 pub mod plan;
 pub mod planner;
 mod pod;

@@ -177,7 +177,7 @@ impl Moves {
         }
 
         // A predecessor that fails too sets no standard.
-        let expected = baseline.filter(|page| page.status < 500 && !page.is_loop);
+        let expected = baseline.filter(|page| !page.is_error());
         let fault = expected.and_then(|expected| fault(self.pages.get(&known.id), expected));
         let Some(fault) = fault else {
             task.expected_page = None;

@@ -1,7 +1,7 @@
 // A row for each site, the worst first: its status, the numbers of the last minute, and a small plot. A click opens the large plots.
 
 import { on, send } from "./connection.js";
-import { $, el, href, link, matches, redraw, sentence, setChildren, setText } from "./dom.js";
+import { $, el, href, link, matches, redraw, sentence, setChildren, setText, time } from "./dom.js";
 import { chosenPeriod } from "./plots.js";
 
 /** The symbol and the tone of each status. Colour is never the only sign. */
@@ -11,6 +11,7 @@ const STATUSES = {
   errors: ["!", "waiting"],
   stopped: ["■", "stopped"],
   maintenance: ["‖", "starting"],
+    unknown: ["?", "waiting"],
   up: ["●", "running"],
 };
 /** A small plot goes at least this high, so that a single request doesn't look like a peak. */
@@ -47,7 +48,7 @@ function draw() {
   }
 }
 
-function cells({ name, url, service, service_name, status, rate, errors, p99, history }) {
+function cells({ name, url, service, service_name, status, answered_ms, rate, errors, p99, history }) {
   // A site for every host name also answers under the one of this page. One for `*.example.org` has no single address.
   const address = url.replace(/\/\/\*(?!\.)/, `//${location.hostname}`);
   const visit = el("a", { href: address, target: "_blank", rel: "noreferrer", "aria-label": `Open ${address}` }, "↗");
@@ -56,7 +57,7 @@ function cells({ name, url, service, service_name, status, rate, errors, p99, hi
   return [
     el("p.status", {}, el("span", { "aria-hidden": true }, STATUSES[status][0]), ` ${status} `),
     el("h3", {}, link({ site: name }, name), " ", !address.includes("*") && visit),
-    el("p.service", {}, service ? link(service, service_name) : service_name, " "),
+    el("p.service", {}, service ? link(service, service_name) : service_name, " ", answered_ms && el("small", {}, `answered ${time(answered_ms)} `)),
     el("p.numbers", { title: "In the last minute" }, number(rate, "requests"), number(errors, "errors"), number(p99, "p99")),
     smallPlot(history),
   ];

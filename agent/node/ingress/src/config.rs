@@ -108,6 +108,9 @@ pub struct Route {
     /// The front page that new tasks have to match.
     #[serde(default)]
     pub expected_page: Option<Page>,
+    /// The IDs of the tasks of this node, which get routine probes.
+    #[serde(default)]
+    pub local_tasks: BTreeSet<String>,
 }
 
 impl Route {
@@ -129,6 +132,7 @@ impl Route {
             is_only_probed: false,
             is_compared: false,
             expected_page: None,
+            local_tasks: BTreeSet::new(),
             protocol: match rules.protocol {
                 HttpProtocol::Http1 => Protocol::Http1,
                 HttpProtocol::H2c => Protocol::H2c,

@@ -38,6 +38,8 @@ pub struct Task {
     pub address: IpAddr,
     /// See [`Backend::ready`].
     pub ready: bool,
+    /// Whether it runs on the node of this ingress.
+    pub is_local: bool,
     /// See [`Backend::role`].
     pub role: EndpointRole,
     /// See [`Backend::tier`].
@@ -80,6 +82,8 @@ impl Config {
         route.is_only_probed = service.is_only_probed;
         route.is_compared = is_first;
         route.expected_page = service.expected_page.filter(|_| is_first);
+        let local_tasks = service.tasks.iter().filter(|task| task.is_local);
+        route.local_tasks = local_tasks.map(|task| task.id.clone()).collect();
 
         let pairs = service.keys.pairs.iter();
         let mut certificates: Vec<Certificate> = pairs

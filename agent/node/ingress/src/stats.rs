@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use diagnosis::hints::Hints;
 use jiff::Timestamp;
-use model::ResponseCounts;
+use model::{PageProbes, ResponseCounts};
 use serde::{Deserialize, Serialize};
 use telemetry::metric::Metric;
 use telemetry::{Histogram, Traffic};
@@ -57,6 +57,9 @@ pub struct ServiceStats {
     /// The patterns in its recent requests.
     #[serde(default)]
     pub hints: Hints,
+    /// The routine probes of its tasks on this node.
+    #[serde(default)]
+    pub probes: Vec<PageProbes>,
 }
 
 /// The statistics of a task.
@@ -135,6 +138,7 @@ impl Counters {
             waiting: Arc::strong_count(&self.waiting) as u64 - 1,
             backends,
             hints: Hints::default(),
+            probes: Vec::new(),
         }
     }
 }

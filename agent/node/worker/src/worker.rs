@@ -126,6 +126,7 @@ impl Worker {
                     total: service.requests,
                     failed: service.errors,
                     unserved: service.unserved,
+                    probes: service.probes,
                     tasks: service.backends.into_iter().map(of_task).collect(),
                 })
                 .collect::<Vec<_>>(),

@@ -8,7 +8,7 @@ use super::requests::{ChangedService, WaitArgs};
 use crate::failure::{Outcome, print};
 use crate::invocation::Invocation;
 
-/// Approve the canary tasks of an update, so that it continues
+/// Approve the canary tasks of an update, or a changed front page
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Example:
@@ -17,6 +17,9 @@ Example:
 pub(crate) struct Args {
     #[command(flatten)]
     wait: WaitArgs,
+    /// Take the front page that is reported as a problem for the usual one
+    #[arg(long)]
+    page: bool,
     /// Name or ID
     #[arg(value_name = "SERVICE")]
     service: String,
@@ -27,10 +30,15 @@ pub(crate) fn approve(args: &Args, invocation: &Invocation) -> Outcome {
     let client = invocation.client()?;
     let request = ApproveServiceRequest {
         service: args.service.clone(),
+        page: args.page,
     };
     let reply = client.approve_service(request)?;
     reply.warnings.iter().for_each(|warning| warn(warning));
     print(&format!("{}\n", args.service))?;
+    if args.page {
+        return Ok(0);
+    }
+
     let view = reply.service.unwrap_or_default();
     let begun = ChangedService {
         service: view.service.unwrap_or_default(),

@@ -3,10 +3,14 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use api::v1::{ListNodesRequest, ListServicesRequest, LogsRequest, ServiceView, TaskView};
+use api::v1::{
+    ListNodesRequest, ListServicesRequest, LogsRequest, ServiceView, SiteState, TaskView,
+};
 use client::Client;
+use console::instant::age;
 use diagnosis::{Kind, Object, Problem, Subject};
 use jiff::Timestamp;
+use model::http::Site;
 use model::{STACK_LABEL, Task, TaskState};
 use tonic::{Code, Status};
 
@@ -73,6 +77,12 @@ pub(super) fn services(
         let subject = Subject::Service(Object::new(&service.id, &service.spec.name));
         let mut report = Report::of(subject, &list);
         report.title += &format!(": {}", replicas(view, service));
+        for site in Site::served(&service.spec) {
+            let note = last_answer(&site.name(), &view.sites);
+            report
+                .entries
+                .push(Problem::new(report.subject.clone(), Kind::Detail, note));
+        }
         let stack = service.spec.labels.get(STACK_LABEL);
         report.application = Some(stack.unwrap_or(&service.spec.name).clone());
         let telling = telling_task(&own);
@@ -97,6 +107,21 @@ pub(super) fn services(
         reports.push(report);
     }
     Ok(reports)
+}
+
+/// Says when the front page of a site has last answered a probe.
+fn last_answer(site: &str, probed: &[SiteState]) -> String {
+    let state = probed.iter().find(|state| state.site == site);
+    let answered_at = state
+        .and_then(|state| state.answered_ms)
+        .map(spec::Timestamp::from_millis);
+    match (state, answered_at) {
+        (None, _) => format!("the front page of {site} is not being probed"),
+        (Some(_), None) => format!("the front page of {site} has not answered yet"),
+        (Some(_), Some(time)) => {
+            format!("the front page of {site} last answered {} ago", age(time))
+        }
+    }
 }
 
 /// Reports on the nodes of this name, and on the cluster as a whole where that has a problem.

@@ -15,7 +15,7 @@ const KEY: &str = "tls.key";
 const USERS: &str = "basic-auth";
 
 /// The keys of a site, except `headers.NAME`.
-pub const KEYS: [&str; 30] = [
+pub const KEYS: [&str; 32] = [
     "host",
     "path",
     CERTIFICATE,
@@ -46,6 +46,8 @@ pub const KEYS: [&str; 30] = [
     "http2",
     "log-addresses",
     "log-paths",
+    "probe-path",
+    "probe-interval",
 ];
 
 /// The most sites that a service can have.

@@ -7,6 +7,7 @@ mod maintenance;
 mod options;
 mod page;
 pub mod path;
+mod probes;
 mod responses;
 mod users;
 
@@ -20,6 +21,7 @@ pub use labels::{
 pub use maintenance::{InvalidPage, Maintenance, has_maintenance_page, with_maintenance};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
 pub use page::{Page, PageBody, Shortfall};
+pub use probes::{PageProbes, UsualPage};
 pub use responses::ResponseCounts;
 pub use users::{UsersError, users};
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use super::invalid_value::InvalidValue;
 use ipnet::IpNet;
@@ -10,12 +11,13 @@ use spec::duration;
 use spec::size::ByteSize;
 use url::{Position, Url};
 
-use super::{check_host, hosts, path, time_limit};
+use super::{check_host, check_path, hosts, path, time_limit};
 
 const DEFAULT_WAIT_MS: u64 = 30_000;
+const DEFAULT_PROBE_INTERVAL_MS: u64 = 60_000;
 
 /// The options of a route. Each field is the label with the same name. All are off by default,
-/// except `wait`.
+/// except `wait` and `probe_interval`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RouteOptions {
@@ -57,6 +59,10 @@ pub struct RouteOptions {
     pub hides_addresses: bool,
     /// `log-paths: false`: the paths of requests are left out of the access log.
     pub hides_paths: bool,
+    /// A path that routine probes ask for, besides the front page.
+    pub probe_path: Option<String>,
+    /// In milliseconds; see [`RouteOptions::probe_interval`].
+    pub probe_interval: Option<u64>,
 }
 
 /// A URL that the same ingress serves.
@@ -83,6 +89,13 @@ impl RouteOptions {
     /// How long a request waits while no task can take it, in milliseconds.
     pub fn wait_ms(&self) -> u64 {
         self.wait.unwrap_or(DEFAULT_WAIT_MS)
+    }
+
+    /// Returns the time between two routine probes; `None` if there are none. The application may
+    /// be out of order while its visitors get the maintenance page.
+    pub fn probe_interval(&self) -> Option<Duration> {
+        let ms = self.probe_interval.unwrap_or(DEFAULT_PROBE_INTERVAL_MS);
+        (ms > 0 && self.maintenance.is_empty()).then(|| Duration::from_millis(ms))
     }
 
     /// Returns whether the key is known.
@@ -123,6 +136,11 @@ impl RouteOptions {
             "http2" => self.only_http1 = !flag()?,
             "log-addresses" => self.hides_addresses = !flag()?,
             "log-paths" => self.hides_paths = !flag()?,
+            "probe-path" => {
+                check_path(value)?;
+                self.probe_path = Some(value.to_owned());
+            }
+            "probe-interval" => self.probe_interval = Some(time_limit(0, value)?),
             "sticky" => self.sticky = flag()?,
             "maintenance" => {
                 self.maintenance = match value {

@@ -61,6 +61,14 @@ pub enum Shortfall {
 }
 
 impl Page {
+    /// Stands for a probe that has got no answer.
+    pub const NO_ANSWER: Page = Page {
+        status: 0,
+        body: PageBody::Unknown as i32,
+        is_installer: false,
+        is_loop: false,
+    };
+
     /// Describes an answer. `is_whole` says whether `body` is all of its body.
     pub fn of(status: u16, body: &[u8], is_whole: bool) -> Page {
         let text = String::from_utf8_lossy(body).to_ascii_lowercase();
@@ -83,6 +91,32 @@ impl Page {
         }
     }
 
+    /// Whether it is bad whatever the site had before. A status below 500 is not, because the page
+    /// may need a login.
+    pub fn is_error(self) -> bool {
+        self.status == 0 || self.status >= 500 || self.is_loop
+    }
+
+    /// Whether there was no answer, or a status that says the same.
+    pub fn is_unavailable(self) -> bool {
+        matches!(self.status, 0 | 502..=504)
+    }
+
+    /// Whether visitors have gained something since the page `before`, and lost nothing.
+    pub fn is_better_than(self, before: Page) -> bool {
+        if self.is_error() || self.shortfall(before).is_some() {
+            return false;
+        }
+
+        let has_more = !before.is_success() || self.body() > before.body();
+        before.is_error()
+            || (self.is_success() && (has_more || (before.is_installer && !self.is_installer)))
+    }
+
+    fn is_success(self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
     /// Returns how this page is worse than the one `before`, if it is. A login that is new is not
     /// worse, and neither is a redirect to another site.
     pub fn shortfall(self, before: Page) -> Option<Shortfall> {
@@ -93,8 +127,7 @@ impl Page {
             return Some(Shortfall::Installer);
         }
 
-        let is_success = |page: Page| (200..300).contains(&page.status);
-        if !is_success(before) {
+        if !before.is_success() {
             return None;
         }
         match (self.status, before.body(), self.body()) {

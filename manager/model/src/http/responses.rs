@@ -48,6 +48,11 @@ pub struct ResponseCounts {
     #[prost(message, optional, tag = "11")]
     #[serde(default)]
     pub page: Option<Page>,
+    /// The number of the last requests that have all failed, whatever they have asked for; 0 unless
+    /// they are many, and from several visitors. It decides no update.
+    #[prost(uint64, tag = "12")]
+    #[serde(default)]
+    pub failed_in_a_row: u64,
 }
 
 impl ResponseCounts {
@@ -60,6 +65,7 @@ impl ResponseCounts {
             longest_wait_ms: self.longest_wait_ms.max(other.longest_wait_ms),
             has_transfers: self.has_transfers || other.has_transfers,
             page: self.page.or(other.page),
+            failed_in_a_row: self.failed_in_a_row.max(other.failed_in_a_row),
             ..self.combine(other, u64::saturating_add)
         };
     }

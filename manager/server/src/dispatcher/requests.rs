@@ -7,7 +7,7 @@ use std::time::Duration;
 use api::v1::{RequestCount, ServiceRequests};
 use diagnosis::hints::Hints;
 use diagnosis::requests::Count;
-use model::Service;
+use model::{PageProbes, Service};
 use orchestrator::trials::TaskResponses;
 use spec::Timestamp;
 use store::View;
@@ -20,6 +20,16 @@ const STEP: Duration = Duration::from_secs(5);
 /// Nodes report a request up to two heartbeats after it was answered. So long after its end,
 /// reports still count for an update.
 const REPORT_DELAY: Duration = Duration::from_secs(10);
+
+/// Routine probes say nothing about a site if their node has not confirmed them for this long.
+const MAX_PROBE_AGE: Duration = Duration::from_mins(1);
+
+/// The routine probes of one node's tasks.
+struct NodeProbes {
+    reported_at: Timestamp,
+    /// By service ID.
+    by_service: BTreeMap<String, Vec<PageProbes>>,
+}
 
 /// The counts since this manager leads.
 #[derive(Default)]
@@ -46,6 +56,8 @@ pub(crate) struct RequestCounts {
     pub(crate) waiting: BTreeMap<String, BTreeMap<String, u64>>,
     /// The patterns in recent requests, by node and service name.
     hints: BTreeMap<String, BTreeMap<String, Hints>>,
+    /// By node ID.
+    probes: BTreeMap<String, NodeProbes>,
 }
 
 impl RequestCounts {
@@ -71,6 +83,7 @@ impl RequestCounts {
             (counter.service.clone(), hints)
         });
         self.hints.insert(node_id.to_owned(), hints.collect());
+        self.put_probes(view, node_id, counters, now);
         let waiting = counters.iter().filter(|counter| counter.waiting > 0);
         self.waiting.insert(
             node_id.to_owned(),
@@ -103,6 +116,44 @@ impl RequestCounts {
             };
             self.add(service, increase, now);
         }
+    }
+
+    /// A node is only believed about its own tasks.
+    fn put_probes(
+        &mut self,
+        view: &View,
+        node_id: &str,
+        counters: &[ServiceRequests],
+        now: Timestamp,
+    ) {
+        let mut by_service = BTreeMap::<_, Vec<_>>::new();
+        for probes in counters.iter().flat_map(|counter| &counter.probes) {
+            if let Some(task) = view.tasks().get(&probes.task_id)
+                && task.node_id == node_id
+            {
+                by_service
+                    .entry(task.service_id.clone())
+                    .or_default()
+                    .push(probes.clone());
+            }
+        }
+
+        let probes = NodeProbes {
+            reported_at: now,
+            by_service,
+        };
+        self.probes.insert(node_id.to_owned(), probes);
+    }
+
+    /// Returns the routine probes of a service's tasks.
+    pub(crate) fn page_probes(&self, service: &Service, now: Timestamp) -> Vec<PageProbes> {
+        self.probes
+            .values()
+            .filter(|node| node.reported_at.is_within(MAX_PROBE_AGE, now))
+            .filter_map(|node| node.by_service.get(&service.id))
+            .flatten()
+            .cloned()
+            .collect()
     }
 
     fn add(&mut self, service: &Service, increase: Count, now: Timestamp) {
@@ -151,6 +202,7 @@ impl RequestCounts {
                 .is_some_and(|node| node.status.gets_traffic())
         });
         self.hints.retain(|id, _| self.waiting.contains_key(id));
+        self.probes.retain(|id, _| self.waiting.contains_key(id));
         self.answers.retain(|task, by_node| {
             by_node.retain(|id, _| self.waiting.contains_key(id));
             view.tasks().get(task).is_some()

@@ -237,7 +237,7 @@ impl Service for Control {
         request: Request<ApproveServiceRequest>,
     ) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::approve(&self.0, &id, &request.get_ref().service)
+        services::approve(&self.0, &id, request.get_ref())
             .await
             .map(Response::new)
     }

@@ -108,15 +108,26 @@ pub(crate) async fn roll_back(
 pub(crate) async fn approve(
     manager: &Manager,
     request_id: &str,
-    name_or_id: &str,
+    request: &api::v1::ApproveServiceRequest,
 ) -> Result<ServiceReply, Status> {
     manager
         .change(request_id, |view| {
-            let known = changeable(view, name_or_id)?;
-            service::approve(known).map_err(Status::failed_precondition)
+            let known = changeable(view, &request.service)?;
+            if !request.page {
+                return service::approve(known).map_err(Status::failed_precondition);
+            }
+
+            let name = &known.spec.name;
+            let probes = manager.dispatcher().requests().page_probes(known, now());
+            let change = orchestrator::pages::approve(view, known, &probes).ok_or_else(|| {
+                Status::failed_precondition(format!(
+                    "no front page of {name} is reported as a problem; see `minictl why {name}`"
+                ))
+            })?;
+            Ok(vec![change])
         })
         .await?;
-    reply(manager, name_or_id, Vec::new())
+    reply(manager, &request.service, Vec::new())
 }
 
 pub(crate) async fn set_maintenance(
@@ -229,7 +240,10 @@ pub(crate) async fn list(manager: &Manager, stack: &str) -> Result<ListServicesR
     let view = manager.read().await?;
     let now = now();
     let problems = Problems::of(&view, manager);
-    let show = |service: &Service| show(&view, service, now, &problems);
+    let show = |service: &Service| ServiceView {
+        sites: super::diagnose::pages::states(manager, &view, service),
+        ..show(&view, service, now, &problems)
+    };
     let services = if stack.is_empty() {
         let all = view.services().iter();
         all.map(|service| show(service)).collect()
@@ -306,6 +320,7 @@ fn with_status(
         unproven_ms: i64::try_from(status.unproven.as_millis()).unwrap_or(i64::MAX),
         progress: status.progress,
         images: status.images,
+        sites: Vec::new(),
     }
 }
 

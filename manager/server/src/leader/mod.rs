@@ -51,7 +51,7 @@ pub(crate) async fn lead(manager: Manager) {
                 works.spawn(requests::judge_updates(manager.clone()));
                 works.spawn(deployments::run_releases(manager.clone()));
                 works.spawn(findings::make_when_wanted(manager.clone()));
-                works.spawn(requests::forget_old_counts(manager.clone()));
+                works.spawn(requests::maintain(manager.clone()));
                 works.spawn(crate::backup::scheduled::follow_schedule(manager.clone()));
                 works.spawn(exposure::record(manager.clone()));
                 works.spawn(volumes::follow(manager.clone()));

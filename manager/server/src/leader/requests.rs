@@ -5,7 +5,9 @@ use std::time::Duration;
 use api::v1::CountRequestsReply;
 use model::Node;
 use model::http::Site;
+use orchestrator::pages;
 use orchestrator::trials::{self, Trials};
+use store::Change;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
@@ -17,6 +19,7 @@ const TRIAL_PAUSE: Duration = Duration::from_millis(400);
 const MAX_PROBING_NODES: usize = 7;
 /// How long a node has to report its counters.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+const MAINTENANCE_PAUSE: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the trials of updates, and notes their progress in the rollouts. The orchestrator then goes
@@ -67,15 +70,34 @@ pub(super) fn choose_probes(manager: &Manager) -> bool {
     is_needed
 }
 
-/// Drops the counts that are no longer needed, for as long as this manager leads.
-pub(super) async fn forget_old_counts(manager: Manager) {
+/// Drops the counts that are no longer needed, and stores what the routine probes have taught, for
+/// as long as this manager leads.
+pub(super) async fn maintain(manager: Manager) {
     loop {
-        tokio::time::sleep(Duration::from_secs(5)).await;
-        let view = manager.replica().view();
-        manager
-            .dispatcher()
-            .requests()
-            .prune(&view, crate::clock::now());
+        sleep(MAINTENANCE_PAUSE).await;
+        let changes: Vec<Change> = {
+            let view = manager.replica().view();
+            let now = crate::clock::now();
+            let mut counts = manager.dispatcher().requests();
+            counts.prune(&view, now);
+
+            view.services()
+                .iter()
+                .filter_map(|service| {
+                    pages::learn(&view, service, &counts.page_probes(service, now))
+                })
+                .collect()
+        };
+
+        // The store refuses a change if the service has changed since. The next round repeats it.
+        for change in changes {
+            if let Err(status) = manager.change("", |_| Ok(vec![change.clone()])).await {
+                tracing::debug!(
+                    error = status.message(),
+                    "can't store the usual page of a site"
+                );
+            }
+        }
     }
 }
 

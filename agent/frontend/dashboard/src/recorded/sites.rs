@@ -1,7 +1,7 @@
 //! The first rows of both views: one for each site, the worst first. Pure.
 
 use api::overview::Subject;
-use api::v1::ServiceSummary;
+use api::v1::{ServiceSummary, SiteState};
 use diagnosis::{Kind, Problem};
 use serde::Serialize;
 use telemetry::{SiteInfo, SiteLoad, Step, text};
@@ -28,6 +28,8 @@ pub struct SiteRow {
     pub service: Option<Subject>,
     /// The state of the site, as its visitors see it.
     pub status: SiteStatus,
+    /// When its front page has last answered a probe, in milliseconds since 1970.
+    pub answered_ms: Option<i64>,
     /// The requests per second, such as `12.0/s`. This and the next two are `–` if not known.
     pub rate: String,
     /// The share of failed requests, such as `0%`.
@@ -53,7 +55,9 @@ pub enum SiteStatus {
     Stopped,
     /// It shows its maintenance page.
     Maintenance,
-    /// None of the above.
+    /// Neither a probe nor a visitor has shown that it works.
+    Unknown,
+    /// It answers.
     Up,
 }
 
@@ -93,7 +97,8 @@ impl SiteRow {
             url: printable(&site.url()),
             service_name: printable(&site.key.service),
             service: service.map(|service| Subject::Service(service.id.clone())),
-            status: SiteStatus::of(site, service, &kinds, failed_share.unwrap_or(0.0)),
+            status: SiteStatus::of(site, service, &kinds, failed_share),
+            answered_ms: probed(site, service).and_then(|state| state.answered_ms),
             rate: or_dash(recent.map(|load| format!("{}/s", text::rate(load.per_second)))),
             errors: or_dash(failed_share.map(text::percent)),
             p99: or_dash(p99.map(text::latency)),
@@ -106,13 +111,19 @@ impl SiteRow {
 }
 
 impl SiteStatus {
-    /// `kinds` are those of the problems that concern the site's service.
+    /// `kinds` are those of the problems that concern the site's service. `failed_share` is `None`
+    /// if it had no requests in the last minute.
     fn of(
         site: &SiteInfo,
         service: Option<&ServiceSummary>,
         kinds: &[Kind],
-        failed_share: f64,
+        failed_share: Option<f64>,
     ) -> SiteStatus {
+        let probed = probed(site, service);
+        let is_broken = probed.is_some_and(|state| state.is_broken);
+        let answers = probed.map_or(failed_share.is_some(), |state| state.answers);
+        let failed_share = failed_share.unwrap_or(0.0);
+
         let has = |wanted: &[Kind]| kinds.iter().any(|kind| wanted.contains(kind));
         let is_unserved = has(&[Kind::Site, Kind::Port]);
         let has_no_replica = service.is_some_and(|service| service.running == 0);
@@ -124,7 +135,9 @@ impl SiteStatus {
 
         if site.is_in_maintenance && !has(&[Kind::Site]) {
             SiteStatus::Maintenance
-        } else if is_unserved || (is_impaired && (has_no_replica || failed_share >= MOSTLY_ERRORS))
+        } else if is_unserved
+            || is_broken
+            || (is_impaired && (has_no_replica || failed_share >= MOSTLY_ERRORS))
         {
             SiteStatus::Down
         } else if is_impaired {
@@ -133,10 +146,19 @@ impl SiteStatus {
             SiteStatus::Stopped
         } else if failed_share >= NOTABLE_ERRORS {
             SiteStatus::Errors
-        } else {
+        } else if answers {
             SiteStatus::Up
+        } else {
+            SiteStatus::Unknown
         }
     }
+}
+
+fn probed<'a>(site: &SiteInfo, service: Option<&'a ServiceSummary>) -> Option<&'a SiteState> {
+    service?
+        .sites
+        .iter()
+        .find(|state| state.site == site.key.site)
 }
 
 impl Load {
@@ -188,8 +210,40 @@ mod tests {
                 running,
                 ..ServiceSummary::default()
             };
-            let status = SiteStatus::of(&site, Some(&service), kinds, failed_share);
+            let status = SiteStatus::of(&site, Some(&service), kinds, Some(failed_share));
             assert_eq!(status, expected, "{kinds:?}");
+        }
+    }
+
+    #[test]
+    fn a_site_without_visitors_is_only_up_if_it_answers_probes() {
+        let site = SiteInfo {
+            key: SiteKey {
+                site: String::new(),
+                service: "web".to_owned(),
+            },
+            has_tls: false,
+            hosts: Vec::new(),
+            is_in_maintenance: false,
+        };
+        let state = |answers, is_broken| SiteState {
+            answers,
+            is_broken,
+            ..SiteState::default()
+        };
+
+        for (sites, expected) in [
+            (vec![], SiteStatus::Unknown),
+            (vec![state(false, false)], SiteStatus::Unknown),
+            (vec![state(false, true)], SiteStatus::Down),
+            (vec![state(true, false)], SiteStatus::Up),
+        ] {
+            let service = ServiceSummary {
+                running: 1,
+                sites,
+                ..ServiceSummary::default()
+            };
+            assert_eq!(SiteStatus::of(&site, Some(&service), &[], None), expected);
         }
     }
 }

@@ -54,11 +54,18 @@ pub(super) fn sites(trends: &Trends, filter: &str) -> Column {
             SiteStatus::Errors => ("! errors", Color::DarkYellow),
             SiteStatus::Stopped => ("■ stopped", Color::Reset),
             SiteStatus::Maintenance => ("‖ maintenance", Color::DarkCyan),
+            SiteStatus::Unknown => ("? unknown", Color::DarkYellow),
             SiteStatus::Up => ("● up", Color::DarkGreen),
         };
+        let answered = site.answered_ms.map_or(String::new(), |time| {
+            format!(
+                "  answered {} ago",
+                console::instant::age(spec::Timestamp::from_millis(time))
+            )
+        });
         Line::coloured(format!("  {status:13} "), colour)
             .and(Line::new(format!(
-                "{:width$} {:>7} {:>5} errors  p99 {}",
+                "{:width$} {:>7} {:>5} errors  p99 {}{answered}",
                 site.name, site.rate, site.errors, site.p99
             )))
             .leading_to(Target::Open(Subject::Site(site.name.clone())))

@@ -16,8 +16,6 @@ use crate::config::Route;
 use crate::proxy::upstream;
 use crate::upload::Upload;
 
-/// How long a task has for the head of each answer.
-const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the body of an HTML page is read.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long another body is read. It may be an endless stream, but many servers log an error if
@@ -30,6 +28,9 @@ const MAX_REDIRECTS: usize = 10;
 #[derive(Debug)]
 pub(super) struct Location {
     host: String,
+    /// The host with its port, if that is not the usual one. WordPress redirects until it gets
+    /// that.
+    authority: String,
     pub(super) path: String,
     /// Whether visitors reach it by HTTPS.
     is_secure: bool,
@@ -40,26 +41,36 @@ pub(super) struct Location {
 impl Location {
     pub(super) fn of(route: &Route, has_tls: bool) -> Location {
         let host = route.hosts.first().map_or("localhost", String::as_str);
+        let host = host.replace('*', "www");
+        let of_site = route.site.split('/').next().unwrap_or_default();
+        let port = of_site
+            .rsplit_once(':')
+            .and_then(|(_, port)| port.parse::<u16>().ok());
+
         Location {
-            host: host.replace('*', "www"),
+            authority: port.map_or_else(|| host.clone(), |port| format!("{host}:{port}")),
+            host,
             path: route.path_prefix.clone(),
             is_secure: has_tls || route.tls_port.is_some(),
             strips_path: route.options.strip_prefix,
         }
     }
 
-    /// Returns the page that a visitor would end at; `None` if the task doesn't answer.
+    /// Returns the page at which a visitor of `path` would end; `None` if the task doesn't answer.
+    /// It has the time `limit` for the head of each answer.
     pub(super) async fn fetch(
         &self,
+        path: &str,
+        limit: Duration,
         backend: &Backend,
         target: &Target,
         cookies: &mut Cookies,
     ) -> Option<Page> {
-        let mut path = self.path.clone();
+        let mut path = path.to_owned();
         let mut redirects = 0;
         loop {
             let sent = self.send(backend, target, &path, cookies);
-            let mut response = timeout(TIMEOUT, sent).await.ok()??;
+            let mut response = timeout(limit, sent).await.ok()??;
             cookies.remember(response.headers());
             let page = read(&mut response).await;
 
@@ -123,17 +134,16 @@ impl Location {
         path: &str,
         cookies: &Cookies,
     ) -> Option<Response<Incoming>> {
-        let path = if self.strips_path {
-            format!("/{}", self.below_site(path)?.trim_start_matches('/'))
-        } else {
-            path.to_owned()
+        let path = match self.below_site(path) {
+            Some(rest) if self.strips_path => format!("/{}", rest.trim_start_matches('/')),
+            _ => path.to_owned(),
         };
         let protocol = target.protocol;
         let mut request = if protocol.is_http2() {
             let scheme = scheme(protocol.has_tls());
-            Request::get(format!("{scheme}://{}{path}", self.host))
+            Request::get(format!("{scheme}://{}{path}", self.authority))
         } else {
-            Request::get(path).header(HOST, &self.host)
+            Request::get(path).header(HOST, &self.authority)
         };
         if let Some(cookies) = cookies.header() {
             request = request.header(COOKIE, cookies);
@@ -141,7 +151,7 @@ impl Location {
         let request = request
             .header(USER_AGENT, "mini-probe")
             .header(ACCEPT, "*/*")
-            .header("x-forwarded-host", &self.host)
+            .header("x-forwarded-host", &self.authority)
             .header("x-forwarded-proto", scheme(self.is_secure))
             .body(Upload::Empty);
 
@@ -213,6 +223,7 @@ mod tests {
     fn a_redirect_is_followed_only_within_the_site() {
         let site = Location {
             host: "shop.test".to_owned(),
+            authority: "shop.test".to_owned(),
             path: "/wiki".to_owned(),
             is_secure: true,
             strips_path: false,

@@ -4,12 +4,14 @@
 //! - requests of its kind have worked (`memory`), and enough visitors agree (`visitors`), or
 //! - the front page fails too, which the ingress finds out with a request of its own (`probe`).
 //!
-//! The access log, the history and the metrics have all failures.
+//! A site also has a problem if several visitors get nothing but errors (`visitors`), or if it
+//! fails without any (`routine`). The access log, the history and the metrics have all failures.
 
 mod cookies;
 mod fetch;
 mod memory;
 pub(crate) mod probe;
+pub(crate) mod routine;
 mod visitors;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
@@ -24,7 +26,7 @@ use crate::upload::Progress;
 use cookies::Cookies;
 use memory::Memory;
 pub(crate) use memory::{Fingerprint, Visit};
-use visitors::{FailedVisitors, Reputation};
+use visitors::{FailedVisitors, Reputation, Streak};
 
 /// A visitor who leaves without an answer after this time was kept waiting.
 pub(crate) const LONG_WAIT: Duration = Duration::from_secs(2);
@@ -102,6 +104,7 @@ struct Findings {
     /// The counters of failures and probes.
     answers: ResponseCounts,
     failed_visitors: FailedVisitors,
+    streak: Streak,
     /// The failures that the next probe confirms or dismisses.
     doubtful: u64,
     /// Whether a probe has confirmed failures, and none has worked since.
@@ -156,6 +159,11 @@ impl TaskEvidence {
             RequestOutcome::Abandoned(_) | RequestOutcome::Failed => {
                 let reputation = service.memory.reputation(visit, now);
                 let mut findings = lock(&self.slow_path);
+                if matches!(outcome, RequestOutcome::Failed) {
+                    findings
+                        .streak
+                        .extend(visit.visitor, self.successes.load(Relaxed), now);
+                }
                 if findings
                     .failed_visitors
                     .confirm(visit.visitor, reputation, now)
@@ -208,6 +216,9 @@ impl TaskEvidence {
             total: self.successes.load(Relaxed) + findings.answers.failed,
             recently_failed: self.recent.load(Relaxed).count_ones().into(),
             longest_wait_ms: waits.map(|wait| wait.length_ms()).max().unwrap_or(0),
+            failed_in_a_row: findings
+                .streak
+                .length(self.successes.load(Relaxed), clock::now()),
             ..findings.answers
         }
     }

@@ -20,6 +20,8 @@ use crate::clock;
 use crate::config::Route;
 use crate::mutex::lock;
 
+/// How long a task has for the head of each answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two probes of a site while an update is judged.
 const WATCH_PAUSE: Duration = Duration::from_millis(250);
 /// The pause between two probes of a task otherwise.
@@ -144,7 +146,13 @@ impl FrontPage {
         let _wait = task.begin_wait(None);
         let mut cookies = lock(&task.slow_path).cookies.clone();
         let was_refusing = backend.is_refusing();
-        let fetched = self.location.fetch(backend, &self.target, &mut cookies);
+        let fetched = self.location.fetch(
+            &self.location.path,
+            TIMEOUT,
+            backend,
+            &self.target,
+            &mut cookies,
+        );
         let page = fetched.await;
 
         // A first start may take minutes, and only a visitor who is refused makes that a problem.
@@ -161,8 +169,8 @@ impl FrontPage {
         let is_worse = |page: Page| self.expected.and_then(|old| page.shortfall(old)).is_some();
         match page {
             None => Outcome::Unanswered,
-            Some(page) if (502..=504).contains(&page.status) => Outcome::Unanswered,
-            Some(page) if page.status >= 500 || page.is_loop => Outcome::Failed,
+            Some(page) if page.is_unavailable() => Outcome::Unanswered,
+            Some(page) if page.is_error() => Outcome::Failed,
             Some(page) if is_worse(page) => Outcome::Worse,
             Some(_) => Outcome::Good,
         }

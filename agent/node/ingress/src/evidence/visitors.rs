@@ -64,11 +64,73 @@ impl FailedVisitors {
     }
 }
 
+/// The last requests to a task, if they have all failed.
+#[derive(Debug, Default)]
+pub(super) struct Streak {
+    failures: u64,
+    /// The first few of their visitors.
+    visitors: Vec<Client>,
+    /// The task's count of other requests. Comparing that costs those requests no lock.
+    successes: u64,
+    last_failure_at: u64,
+}
+
+impl Streak {
+    const MIN_FAILURES: u64 = 10;
+    const MIN_VISITORS: usize = 3;
+    const MAX_PAUSE_MS: u64 = 30 * 60_000;
+
+    /// Notes a failure at a time of [`crate::clock`], after the task has had so many `successes`.
+    pub(super) fn extend(&mut self, visitor: Client, successes: u64, now: u64) {
+        if self.has_ended(successes, now) {
+            *self = Streak {
+                successes,
+                ..Streak::default()
+            };
+        }
+
+        self.failures += 1;
+        self.last_failure_at = now;
+        if self.visitors.len() < Self::MIN_VISITORS && !self.visitors.contains(&visitor) {
+            self.visitors.push(visitor);
+        }
+    }
+
+    /// Returns the number of its failures, or 0 if they are too few or from too few visitors.
+    pub(super) fn length(&self, successes: u64, now: u64) -> u64 {
+        let is_telling =
+            self.failures >= Self::MIN_FAILURES && self.visitors.len() >= Self::MIN_VISITORS;
+        if is_telling && !self.has_ended(successes, now) {
+            self.failures
+        } else {
+            0
+        }
+    }
+
+    fn has_ended(&self, successes: u64, now: u64) -> bool {
+        successes != self.successes || now >= self.last_failure_at + Self::MAX_PAUSE_MS
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::net::IpAddr;
 
     use super::*;
+
+    #[test]
+    fn a_streak_needs_several_visitors_and_ends_with_one_success() {
+        for (visitors, requests, expected) in [(1, 99, 0), (2, 99, 0), (3, 9, 0), (3, 12, 12)] {
+            let mut streak = Streak::default();
+            for turn in 0..requests {
+                streak.extend(IpAddr::from([192, 0, 2, turn % visitors]).into(), 7, 0);
+            }
+
+            assert_eq!(streak.length(7, 0), expected);
+            assert_eq!(streak.length(8, 0), 0);
+            assert_eq!(streak.length(7, Streak::MAX_PAUSE_MS), 0);
+        }
+    }
 
     #[test]
     fn one_visitor_decides_only_where_there_is_no_other() {

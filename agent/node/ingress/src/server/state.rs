@@ -18,6 +18,7 @@ use crate::backend::{Backend, Target};
 use crate::clock;
 use crate::config::{Certificate, Config, Listener, Problem, Protocol, Route};
 use crate::evidence::probe::FrontPage;
+use crate::evidence::routine::Routines;
 use crate::log::{self, FixedFields};
 use crate::proxy::{files, upstream};
 use crate::site::Site;
@@ -42,6 +43,7 @@ pub(crate) struct State {
     traffic: BTreeMap<telemetry::SiteKey, Arc<SiteCounters>>,
     sites: BTreeMap<SiteKey, Arc<Site>>,
     front_pages: Vec<Arc<FrontPage>>,
+    routines: Routines,
     /// Errors in the configuration itself.
     mistakes: Vec<Problem>,
 }
@@ -67,6 +69,7 @@ impl State {
             traffic: BTreeMap::new(),
             sites: BTreeMap::new(),
             front_pages: Vec::new(),
+            routines: Routines::default(),
             mistakes: Vec::new(),
         }
     }
@@ -121,6 +124,7 @@ impl State {
     pub(crate) fn apply(&mut self, mut config: Config) {
         self.mistakes.clear();
         self.front_pages.clear();
+        self.routines.begin_change();
         for listener in &mut config.listeners {
             let mut earlier = self.config.listeners.iter();
             if let Some(earlier) = earlier.find(|earlier| earlier.port == listener.port) {
@@ -210,6 +214,7 @@ impl State {
         let counted: BTreeSet<_> = routes().map(traffic_key).collect();
         self.traffic.retain(|key, _| counted.contains(key));
         self.config = config;
+        self.routines.end_change();
         // Sites that lead to the same port of a task share one prober, which the first one gets.
         self.front_pages.sort_by_key(|page| !page.is_compared);
         self.start_probes();
@@ -319,6 +324,9 @@ impl State {
                 let page = FrontPage::new(route, target.clone(), listener.tls);
                 self.front_pages.push(Arc::new(page));
             }
+            if route.is_probed && !route.is_only_probed {
+                self.routines.add(route, &target, listener.tls);
+            }
             let names = [&route.hosts[..], &route.options.redirect_from].concat();
             if !route.thumbprint.is_empty() {
                 // Any of the services that share a name can answer.
@@ -381,6 +389,7 @@ impl State {
     pub(crate) fn tick(&mut self) {
         self.backends.values().for_each(|backend| backend.tick());
         self.start_probes();
+        self.routines.send_due();
         // Their problem must end when they listen, even if no request comes.
         for backend in self
             .backends
@@ -415,6 +424,7 @@ impl State {
             }
             ServiceStats {
                 hints: self.hints(service),
+                probes: self.routines.of_service(service),
                 ..counters.stats(service, tasks.into_values().collect())
             }
         });

@@ -124,6 +124,7 @@ impl AssignedState {
                 id: endpoint.task_id.clone(),
                 address: address.address.parse().ok()?,
                 ready: endpoint.state() == EndpointState::Ready && !is_avoided,
+                is_local: endpoint.node_id == own_id,
                 role: endpoint.role(),
                 tier: tiers.of(&endpoint.node_id),
                 names: TaskNames {

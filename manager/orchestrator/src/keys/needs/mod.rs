@@ -339,6 +339,8 @@ impl RequiredAllowances<'_> {
             only_http1: _,
             hides_addresses: _,
             hides_paths: _,
+            probe_path: _,
+            probe_interval: _,
         } = options;
 
         for host in hosts.iter().chain(redirect_from) {

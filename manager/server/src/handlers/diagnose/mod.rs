@@ -3,8 +3,10 @@
 //! [`all`] is that list. `ListProblems` and the metrics return it, and the dashboard's stream keeps
 //! it current from the same three parts: [`add_of_cluster`], [`of_node`] and [`of_service`].
 
+pub(super) mod causes;
 mod exposure;
 mod node;
+pub(super) mod pages;
 pub(crate) mod probe;
 mod service;
 pub(super) mod traffic;
@@ -79,7 +81,7 @@ pub(crate) fn all(manager: &Manager, view: &View, silent: &BTreeSet<String>) -> 
             manager, view, service, &status, of_slot, &reports, now,
         ));
     }
-    diagnosis::attribute_to_nodes(&mut problems);
+    causes::attribute(view, &mut problems);
     problems
 }
 

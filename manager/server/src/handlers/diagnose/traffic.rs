@@ -11,6 +11,7 @@ use model::{PortProtocol, PortSpec, STACK_LABEL, Service, TaskState, http};
 use spec::Timestamp;
 use store::View;
 
+use super::pages;
 use crate::handlers::subject::service_subject;
 use crate::manager::Manager;
 
@@ -44,11 +45,29 @@ pub(crate) fn check(
     let hints = manager.dispatcher().requests().hints(service);
     problems.extend(hints.notices(&service_subject(service)));
     problems.extend(unreached_ports(manager, view, service, &published));
-    if let Some(history) = manager.dispatcher().requests().sites.of(&service.id) {
-        let logs = format!("minictl service logs {}", service.spec.name);
-        problems.extend(history.check(service_subject(service), &logs, now.since_epoch()));
+
+    // These are three signs of the same thing, and the first one says most.
+    let has_closed_port = problems.iter().any(|problem| problem.kind == Kind::Port);
+    let of_requests = pages::check(manager, view, service, has_closed_port)
+        .or_else(|| mostly_errors(manager, service, now))
+        .or_else(|| pages::only_errors(manager, view, service));
+    if let Some(of_requests) = of_requests {
+        for earlier in problems
+            .iter_mut()
+            .filter(|earlier| earlier.kind == Kind::Requests)
+        {
+            earlier.kind = Kind::Detail;
+        }
+        problems.push(of_requests);
     }
     problems
+}
+
+fn mostly_errors(manager: &Manager, service: &Service, now: Timestamp) -> Option<Problem> {
+    let logs = format!("minictl service logs {}", service.spec.name);
+    let counts = manager.dispatcher().requests();
+    let history = counts.sites.of(&service.id)?;
+    history.check(service_subject(service), &logs, now.since_epoch())
 }
 
 fn maintenance_notice(service: &Service) -> Option<Problem> {

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use api::v1::Overview;
 use diagnosis::Problem;
+use model::http::Site;
 use spec::Timestamp;
 use store::{Event, EventObject, View};
 use tokio::sync::mpsc;
@@ -82,7 +83,7 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
             sent.add_nodes_and_lists(manager, &view, &problems, &mut message);
             changed = changed
                 .filter(|_| before.is_same(&problems))
-                .map(|ids| &(&ids | &sent.unsettled) | &with_bad_traffic(manager, &view));
+                .map(|ids| &(&ids | &sent.unsettled) | &changed_by_traffic(manager, &view));
         }
         let services = changed.unwrap_or_else(|| {
             let existing = view.services().iter().map(|service| &service.id);
@@ -96,7 +97,7 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
             let of_services = sent.service_problems.values().flatten();
             let all = sent.node_problems.iter().chain(of_services);
             let mut list: Vec<Problem> = all.cloned().collect();
-            diagnosis::attribute_to_nodes(&mut list);
+            diagnose::causes::attribute(&view, &mut list);
             message.problems = Some(list.into_iter().collect());
         }
         permit.send(Ok(message));
@@ -108,12 +109,15 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
     }
 }
 
-/// Returns the IDs of the services with a problem that no event announces.
-fn with_bad_traffic(manager: &Manager, view: &View) -> BTreeSet<String> {
+/// Returns the IDs of the services with probes or with a problem that no event announces.
+fn changed_by_traffic(manager: &Manager, view: &View) -> BTreeSet<String> {
     let now = now();
     view.services()
         .iter()
-        .filter(|service| !diagnose::traffic::check(manager, view, service, now).is_empty())
+        .filter(|service| {
+            Site::is_served(&service.spec)
+                || !diagnose::traffic::check(manager, view, service, now).is_empty()
+        })
         .map(|service| service.id.clone())
         .collect()
 }
@@ -218,7 +222,7 @@ impl Sent {
             problems,
             now,
         );
-        let summary = summaries::service(
+        let mut summary = summaries::service(
             view,
             service,
             &status,
@@ -226,6 +230,7 @@ impl Sent {
             requests,
             now,
         );
+        summary.sites = diagnose::pages::states(manager, view, service);
         if !entries.is_empty() || !summaries::is_settled(&status, &summary, &shown.tasks) {
             self.unsettled.insert(id.clone());
         }

@@ -96,6 +96,7 @@ pub(super) fn service(
         deployment: stack.map_or(0, |stack| stack.deployment),
         update,
         ports: ports(service),
+        sites: Vec::new(),
         problem: problems.join("; "),
     }
 }

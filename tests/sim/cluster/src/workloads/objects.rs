@@ -109,6 +109,7 @@ pub(super) async fn services(operator: &Operator<'_>) {
     send!(operator.set_maintenance(request));
     let request = ApproveServiceRequest {
         service: SERVICE.into(),
+        page: false,
     };
     send!(operator.approve_service(request), FailedPrecondition);
     let request = CancelServiceRequest {

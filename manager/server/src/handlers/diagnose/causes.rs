@@ -1,0 +1,72 @@
+//! Finds the one cause of several problems.
+
+use std::collections::BTreeSet;
+
+use diagnosis::Problem;
+use model::{Health, Service, TaskState, short_name};
+use store::View;
+
+/// Makes the consequences in the list of a cluster a part of their causes.
+pub(crate) fn attribute(view: &View, problems: &mut [Problem]) {
+    diagnosis::attribute_to_dependencies(problems, |id| lost_dependencies(view, id));
+    diagnosis::attribute_to_nodes(problems);
+}
+
+/// Returns the IDs of the services that one needs, directly or through others, and that have no
+/// task that works.
+fn lost_dependencies(view: &View, id: &str) -> Vec<String> {
+    let mut seen = BTreeSet::from([id]);
+    let mut open: Vec<&Service> = view
+        .services()
+        .get(id)
+        .map(AsRef::as_ref)
+        .into_iter()
+        .collect();
+    let mut lost = Vec::new();
+
+    while let Some(service) = open.pop() {
+        let Some(stack) = view.stacks().get(&service.stack_id) else {
+            continue;
+        };
+        for other in view.services_of(&stack.id) {
+            if other.spec.is_job() || !needs(service, other, &stack.name) || !seen.insert(&other.id)
+            {
+                continue;
+            }
+            if !works(view, other) {
+                lost.push(other.id.clone());
+            }
+            open.push(other);
+        }
+    }
+    lost
+}
+
+/// Many files have no `depends_on`, and only name the database in a variable.
+fn needs(service: &Service, other: &Service, stack: &str) -> bool {
+    let names = [&*other.spec.name, short_name(stack, &other.spec.name)];
+    let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && !"_-.".contains(letter);
+
+    let mut dependencies = service.spec.depends_on.iter();
+    let variables = service.spec.task.container.env.iter();
+    let mut words = variables
+        .filter_map(|variable| variable.split_once('='))
+        .flat_map(|(_, value)| value.split(is_separator));
+    dependencies.any(|dependency| names.contains(&&*dependency.service))
+        || words.any(|word| names.contains(&word))
+}
+
+/// A task that crashes again and again runs in between, but has not lasted.
+fn works(view: &View, service: &Service) -> bool {
+    view.tasks_of(&service.id).any(|task| {
+        task.is_wanted()
+            && task.status.state() == TaskState::Running
+            && task.status.routable
+            && task.status.health() != Health::Unhealthy
+            && task.attempt == 0
+            && view
+                .nodes()
+                .get(&task.node_id)
+                .is_some_and(|node| node.status.gets_traffic())
+    })
+}
