@@ -21,8 +21,8 @@ const CHUNK: usize = 256 << 10;
 /// Restore a cluster from a backup, with this host as its only manager
 ///
 /// With --repo, it brings back the stacks with their secrets, certificates and images, restores
-/// each volume from its last backup, and waits until the services run. A service doesn't start
-/// before it has its data.
+/// each volume from its last backup, and waits until the services run and their sites answer as
+/// they did. A service doesn't start before it has its data.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
