@@ -31,6 +31,7 @@ mod owners;
 mod patches;
 mod placement;
 mod problems;
+mod quiet_sites;
 mod recovery;
 mod registries;
 mod releases;
