@@ -45,6 +45,7 @@ pub use node::{
     StartError,
 };
 pub use quorum::{quorum, tolerance};
+pub use reversion::Divergence;
 pub use runtime::seed_simulation;
 pub use snapshots::{SnapshotError, SnapshotStore};
 pub use status::{Leadership, MemberRole, MemberStatus, Status};

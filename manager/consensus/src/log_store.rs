@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, stream};
@@ -14,37 +15,116 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use prost::Message;
 use tokio::sync::oneshot;
-use wal::{Change, Submit};
+use wal::{Change, Submit, SyncCallback};
 
 use crate::record::{
-    Entry, Group, LogId, LogIdRecord, Vote, VoteRecord, decode_entry, encode_entry,
+    CommitRecord, Entry, Group, LogId, LogIdRecord, Vote, VoteRecord, decode_entry, encode_entry,
 };
+use crate::reversion::ReversionGuard;
 
 /// Maximum bytes of entries that one read returns.
 const READ_AT_ONCE: usize = 4 << 20;
+
+/// How long after a commit the disk is told of it. Doing that at once would double the syncs.
+const COMMIT_DELAY: Duration = Duration::from_millis(100);
 
 /// The log of one member.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: Arc<dyn Submit>,
+    hard_state: Arc<HardState>,
+}
+
+/// Writes the vote, together with how far the log is committed.
+struct HardState {
+    log: Arc<dyn Submit>,
+    guard: Arc<ReversionGuard>,
+    /// It is locked while a change is submitted, so that no older vote follows a newer one.
+    state: Mutex<VoteState>,
+}
+
+struct VoteState {
+    /// The newest vote.
+    vote: Option<VoteRecord>,
+    /// Whether a write is planned for a new commit.
+    is_planned: bool,
+}
+
+impl HardState {
+    /// Writes a new vote, or else the last one again.
+    fn write(&self, vote: Option<VoteRecord>, done: SyncCallback) {
+        let mut state = self.lock();
+        state.vote = vote.or(state.vote);
+        let Some(vote) = state.vote else {
+            return done(Ok(()));
+        };
+
+        let mut bytes = vote.encode_to_vec();
+        let commit = self.guard.own_commit();
+        bytes.extend(CommitRecord { commit }.encode_to_vec());
+        self.log.submit(Change::Vote(bytes.into()), done);
+    }
+
+    fn write_soon(self: &Arc<Self>) {
+        if std::mem::replace(&mut self.lock().is_planned, true) {
+            return;
+        }
+
+        // The log stays locked for as long as anything refers to it.
+        let this = Arc::downgrade(self);
+        tokio::spawn(async move {
+            tokio::time::sleep(COMMIT_DELAY).await;
+            if let Some(this) = this.upgrade() {
+                this.lock().is_planned = false;
+                // After a failure, the next entry fails too, and stops the member.
+                this.write(None, Box::new(drop));
+            }
+        });
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VoteState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Waits for the result of a change that `submit` submits.
+async fn durably(submit: impl FnOnce(SyncCallback)) -> io::Result<()> {
+    let (tx, rx) = oneshot::channel();
+    submit(Box::new(move |result| {
+        // The receiver is gone if the member is shutting down.
+        let _ = tx.send(result);
+    }));
+    rx.await
+        .unwrap_or_else(|_| Err(io::Error::other("the log was closed")))
 }
 
 impl LogStore {
-    pub(crate) fn new(log: Arc<dyn Submit>) -> Self {
-        LogStore { log }
+    /// Also tells the `guard` how far the log is committed, now and after each commit.
+    pub(crate) fn new(log: Arc<dyn Submit>, guard: Arc<ReversionGuard>) -> Self {
+        // If the record is damaged, reading the vote fails the start.
+        let stored = log.vote();
+        let vote = stored
+            .clone()
+            .and_then(|bytes| VoteRecord::decode(bytes).ok());
+        let commit = stored.and_then(|bytes| CommitRecord::decode(bytes).ok()?.commit);
+        guard.note_own_commit(commit);
+
+        let hard_state = HardState {
+            log: log.clone(),
+            guard,
+            state: Mutex::new(VoteState {
+                vote,
+                is_planned: false,
+            }),
+        };
+        LogStore {
+            log,
+            hard_state: Arc::new(hard_state),
+        }
     }
 
     async fn change(&self, change: Change) -> io::Result<()> {
-        let (tx, rx) = oneshot::channel();
-        self.log.submit(
-            change,
-            Box::new(move |result| {
-                // The receiver is gone if the member is shutting down.
-                let _ = tx.send(result);
-            }),
-        );
-        rx.await
-            .unwrap_or_else(|_| Err(io::Error::other("the log was closed")))
+        durably(|done| self.log.submit(change, done)).await
     }
 
     fn purged(&self) -> io::Result<Option<LogId>> {
@@ -174,8 +254,16 @@ impl RaftLogStorage<Group> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        self.change(Change::Vote(VoteRecord::from(*vote).encode_to_vec().into()))
-            .await
+        durably(|done| self.hard_state.write(Some((*vote).into()), done)).await
+    }
+
+    /// openraft doesn't get this back after a restart: it applies nothing before a leader says so.
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        self.hard_state
+            .guard
+            .note_own_commit(committed.map(Into::into));
+        self.hard_state.write_soon();
+        Ok(())
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Group>) -> Result<(), io::Error>

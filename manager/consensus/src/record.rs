@@ -100,6 +100,14 @@ pub struct VoteRecord {
     pub committed: bool,
 }
 
+/// Follows the [`VoteRecord`] on a member's disk. Each of the two ignores the fields of the other.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct CommitRecord {
+    /// An entry of its log that is committed. Later ones may be too.
+    #[prost(message, optional, tag = "4")]
+    pub commit: Option<LogIdRecord>,
+}
+
 /// A member with its Raft id.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MemberRecord {

@@ -71,7 +71,7 @@ impl openraft::testing::log::StoreBuilder<Group, LogStore, Machine<Ledger, MemDi
         let snapshots = SnapshotStore::new(MemDisk::new(), Arc::new(PlainText), "group");
         Ok((
             (),
-            LogStore::new(log(&MemDisk::new())),
+            LogStore::new(log(&MemDisk::new()), Arc::default()),
             Machine::open(Ledger::default(), snapshots, false).expect("empty"),
         ))
     }

@@ -142,6 +142,7 @@ mod tls;
 mod transport;
 mod unauthenticated;
 
+pub use consensus::Divergence;
 #[cfg(any(test, feature = "fuzz"))]
 pub use handlers::fuzz;
 pub use handlers::join_path::move_only_manager;

@@ -55,6 +55,41 @@ fn a_manager_with_an_older_disk_catches_up() {
 }
 
 #[test]
+fn a_manager_keeps_the_changes_that_a_majority_has_forgotten() {
+    let cluster = tests::cluster!(3, 0);
+    take_image(&cluster, "node2");
+    cluster.wait_for_status("node1", TOLERANT);
+    cluster.lab("kill", "node3").ok();
+    cluster.create_config("node1", "kept").ok();
+    cluster.sh("node1", "sleep 2").ok();
+    cluster.lab("kill", "node1").ok();
+
+    start_from_image(&cluster, "node2");
+    cluster.lab("start", "node3").ok();
+    cluster.eventually("the other two have a leader", || {
+        (cluster.on("node2", "config ls").code == 0).then_some(())
+    });
+    assert!(cluster.configs("node2").is_empty());
+
+    cluster.lab("start", "node1").ok();
+    wait_for_info(&cluster, "node1", "that the other managers have lost");
+    cluster
+        .on("node1", "doctor")
+        .code(1)
+        .has("--force-new-cluster");
+    cluster.eventually("the others name it", || {
+        let listed = cluster.on("node2", "doctor");
+        (listed.code == 1 && listed.stdout.contains("node1")).then_some(())
+    });
+
+    for node in ["node2", "node3"] {
+        cluster.lab("kill", node).ok();
+    }
+    cluster.on("node1", "cluster init --force-new-cluster").ok();
+    assert_eq!(cluster.configs("node1"), ["kept"]);
+}
+
+#[test]
 fn a_manager_from_the_time_when_it_was_alone_runs_no_second_cluster() {
     let Some(cluster) = Cluster::unjoined_hosts(3) else {
         return;

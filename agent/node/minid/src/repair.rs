@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use server::Divergence;
+
 use crate::daemon::{Daemon, Phase};
 use crate::member::Member;
 
@@ -14,8 +16,12 @@ pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a manager is not restarted.
-const DIVERGED: &str = "this host has returned from a disk image that is older than the other managers, and would run a second cluster: \
+const LED_ALONE: &str = "this host has returned from a disk image that is older than the other managers, and would run a second cluster: \
     run `minictl cluster leave --force` here, remove this node with `minictl node demote` and `minictl node rm --force` on another manager, and join again";
+
+const LEADER_LACKS_CHANGES: &str = "this host has acknowledged changes that the other managers have lost, probably because one of them has returned from an older disk image: \
+    to keep them, stop minid on the other managers, run `minictl cluster init --force-new-cluster` here, and let those leave and join again; \
+    to give them up, run `minictl cluster leave --force` here, remove this node on another manager, and join again";
 
 /// Restarts the manager whenever it has stopped because of an error.
 pub(crate) async fn watch_manager(daemon: Daemon, member: Member) {
@@ -33,12 +39,16 @@ pub(crate) async fn watch_manager(daemon: Daemon, member: Member) {
             changed = managers.changed() => if changed.is_ok() { continue } else { return },
         };
         // A manager's log stays locked for as long as anything refers to that manager.
-        let has_diverged = now.is_some_and(|manager| manager.has_diverged());
+        let divergence = now.and_then(|manager| manager.divergence());
         match reason {
             Some(reason) => restart_manager(&daemon, &member, &reason).await,
-            None if has_diverged => {
-                tracing::error!("{DIVERGED}");
-                member.set_manager_error(DIVERGED);
+            None if let Some(divergence) = divergence => {
+                let message = match divergence {
+                    Divergence::LedAlone => LED_ALONE,
+                    Divergence::LeaderLacksEntries => LEADER_LACKS_CHANGES,
+                };
+                tracing::error!("{message}");
+                member.set_manager_error(message);
                 let _changing = daemon.lock().await;
                 daemon.stop_manager(&member).await;
             }

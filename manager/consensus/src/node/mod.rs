@@ -25,7 +25,7 @@ use crate::machine::{Machine, Position, StateMachine};
 use crate::member::Member;
 use crate::network::{Network, Rpc, Transport};
 use crate::record::{Command, Group};
-use crate::reversion::ReversionGuard;
+use crate::reversion::{Divergence, ReversionGuard};
 use crate::snapshots::{SnapshotError, SnapshotStore};
 use crate::status::{Leadership, Status, leadership, status};
 
@@ -195,7 +195,7 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             distances.clone(),
             guard.clone(),
         );
-        let log = LogStore::new(setup.log);
+        let log = LogStore::new(setup.log, guard.clone());
         let starting = Raft::new(setup.id, Arc::new(config), network, log, machine);
         let started = distances.clock().scope(starting).await;
         let raft = started.map_err(|error| StartError::Engine(error.to_string()))?;
@@ -277,10 +277,9 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         end.ok()?.clone()?.err()
     }
 
-    /// Returns whether this member has shut itself down because it led a group of one, while the
-    /// real group has gone on with more members. It must not be started again.
-    pub fn has_diverged(&self) -> bool {
-        self.guard.has_diverged()
+    /// Returns why this member has shut itself down, if it has. It must not be started again.
+    pub fn divergence(&self) -> Option<Divergence> {
+        self.guard.divergence()
     }
 
     /// The group as this member sees it.

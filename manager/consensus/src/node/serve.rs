@@ -16,10 +16,11 @@ use wal::Disk;
 use super::{Consensus, Rpc, next};
 use crate::machine::StateMachine;
 use crate::record::{
-    AppendReply, AppendRequest, Appended, BallotReply, BallotRequest, Group, PingRequest,
-    RecordError, SnapshotPart, SnapshotRecord, TransferReply, TransferRequest, VoteRecord, entry,
-    meta, vote,
+    AppendReply, AppendRequest, Appended, BallotReply, BallotRequest, Group, LogId, PingRequest,
+    RecordError, SnapshotPart, SnapshotRecord, TransferReply, TransferRequest, Vote, VoteRecord,
+    entry, meta, vote,
 };
+use crate::reversion::Divergence;
 use crate::snapshots::SnapshotError;
 
 /// A request of a member that has failed.
@@ -103,13 +104,30 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
             || message.commit.map(|commit| commit.index) > own.last_index
     }
 
+    /// Stops this member if the log of a leader, which has the entries with these `ids`, lacks one
+    /// that is committed. A former leader may lack it, and is refused anyway.
+    async fn require_committed_entries(
+        &self,
+        leader: &Vote,
+        ids: impl Iterator<Item = LogId>,
+    ) -> Result<(), ServeError> {
+        if self.guard.is_contradicted_by(ids.map(Into::into))
+            && VoteRecord::from(*leader).term >= self.status().leadership.term
+        {
+            return Err(self.diverge(Divergence::LeaderLacksEntries).await);
+        }
+        Ok(())
+    }
+
+    async fn diverge(&self, divergence: Divergence) -> ServeError {
+        self.guard.note_divergence(divergence);
+        self.shutdown().await;
+        stopped(divergence)
+    }
+
     async fn serve_append(&self, message: AppendRequest) -> Result<AppendReply, ServeError> {
         if self.proves_divergence(&message) {
-            self.guard.note_divergence();
-            self.shutdown().await;
-            return Err(stopped(
-                "its state is from before the other managers joined",
-            ));
+            return Err(self.diverge(Divergence::LedAlone).await);
         }
 
         let request = AppendEntriesRequest::<Group> {
@@ -122,6 +140,14 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
                 .collect::<Result<_, _>>()?,
             leader_commit: message.commit.map(Into::into),
         };
+        let ids = request.entries.iter().map(|entry| entry.log_id);
+        let ids: Vec<LogId> = ids
+            .chain(request.prev_log_id)
+            .chain(request.leader_commit)
+            .collect();
+        self.require_committed_entries(&request.vote, ids.into_iter())
+            .await?;
+
         let outcome = match self.raft.append_entries(request).await.map_err(stopped)? {
             Ok(_) => Appended::All(true),
             Err(AppendError::Conflict { .. }) => Appended::Conflict(true),
@@ -210,6 +236,8 @@ impl<S: StateMachine, D: Disk> Consensus<S, D> {
         }
         let leader = vote(head.vote)?;
         let meta = meta(head)?;
+        self.require_committed_entries(&leader, meta.last_log_id.into_iter())
+            .await?;
         // A unique name, because an earlier sender may still be sending.
         let mut draft = self
             .snapshots

@@ -282,9 +282,9 @@ impl Manager {
         self.0.consensus.stopped().await
     }
 
-    /// Returns whether it has stopped because its state is from before the other managers joined.
-    pub fn has_diverged(&self) -> bool {
-        self.0.consensus.has_diverged()
+    /// Returns why it has stopped itself, if its history is not that of the other managers.
+    pub fn divergence(&self) -> Option<consensus::Divergence> {
+        self.0.consensus.divergence()
     }
 
     /// Returns a future that is ready when [`Manager::stop`] was called.
