@@ -148,7 +148,7 @@ impl Reply {
     }
 
     /// Returns the groups of requests. Those with the most failures come first, then the slowest.
-    pub fn groups(&self) -> Vec<(&Group, Traffic)> {
+    pub fn groups(&self) -> Vec<(Group, Traffic)> {
         merge_groups(self.nodes.iter().map(|node| &node.answer.requests))
     }
 

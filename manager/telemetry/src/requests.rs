@@ -1,7 +1,7 @@
 //! Single requests: their filters, their sums, and the lists of several nodes in one.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub const HIDDEN_PATH: &str = "-";
 
 /// The most groups in an answer. Requests that have failed or were slow may add as many again.
 const MAX_GROUPS: usize = 2000;
+/// With so many names of items below one path, that is taken for a catalogue, and not for an API.
+const MIN_SLUGS: usize = 6;
 const SLOW: Duration = Duration::from_millis(500);
 
 /// One request. The fields are those of a line in the access log of the ingress.
@@ -222,14 +224,42 @@ impl RequestPage {
 /// Adds up the groups of several nodes. Those with the most failures come first, then the slowest.
 pub(crate) fn merge_groups<'a>(
     pages: impl Iterator<Item = &'a RequestPage>,
-) -> Vec<(&'a Group, Traffic)> {
-    let mut sums = BTreeMap::<&Group, Traffic>::new();
-    for (group, traffic) in pages.flat_map(|page| &page.groups) {
-        sums.entry(group).or_default().include(traffic);
+) -> Vec<(Group, Traffic)> {
+    let groups: Vec<_> = pages.flat_map(|page| &page.groups).collect();
+    let mut slugs = BTreeMap::<_, BTreeSet<&str>>::new();
+    for (group, _) in &groups {
+        if let Some((parent, slug, _)) = split_at_slug(&group.value) {
+            slugs.entry((&group.site, parent)).or_default().insert(slug);
+        }
+    }
+
+    let mut sums = BTreeMap::<Group, Traffic>::new();
+    for (group, traffic) in groups {
+        let mut merged = group.clone();
+        if let Some((parent, _, rest)) = split_at_slug(&group.value)
+            && slugs[&(&group.site, parent)].len() >= MIN_SLUGS
+        {
+            merged.value = format!("{parent}*{rest}");
+        }
+        sums.entry(merged).or_default().include(traffic);
     }
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_cached_key(|(_, traffic)| Reverse((traffic.failed, traffic.p99())));
     sums
+}
+
+/// Finds the last segment of a path that may be the name of an item, such as `red-shoes`. Returns
+/// it with the text before and after it. The first segment is never one, because `*` in its place
+/// would stand for the whole site.
+fn split_at_slug(path: &str) -> Option<(&str, &str, &str)> {
+    let is_slug = |segment: &&str| {
+        let has_mark =
+            segment.contains(|letter: char| "-_%".contains(letter) || letter.is_ascii_digit());
+        has_mark && !segment.contains('.')
+    };
+    let slug = path.rsplit('/').find(is_slug)?;
+    let (parent, rest) = path.rsplit_once(slug)?;
+    (parent != "/").then_some((parent, slug, rest))
 }
 
 impl FromStr for Statuses {
@@ -277,6 +307,29 @@ fn without_ids(path: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_slugs_below_one_path_are_one_group() {
+        let products = (0..MIN_SLUGS).map(|number| format!("/product/shoe-{number}/"));
+        let others = ["/product/new", "/api/sign-in", "/api/sign-out"].map(str::to_owned);
+        let mut page = RequestPage::default();
+        for value in products.chain(others) {
+            page.groups
+                .insert(Group { site: None, value }, Traffic::default());
+        }
+
+        let merged = merge_groups(std::iter::once(&page));
+        let paths: Vec<&str> = merged.iter().map(|(group, _)| &*group.value).collect();
+        assert_eq!(
+            paths,
+            [
+                "/api/sign-in",
+                "/api/sign-out",
+                "/product/*/",
+                "/product/new"
+            ]
+        );
+    }
 
     #[test]
     fn the_name_of_a_group_selects_its_requests() {
