@@ -1,7 +1,7 @@
 //! `minictl site ls`.
 
-use api::v1::CertificatesRequest;
-use console::instant::time;
+use api::v1::{CertificatesRequest, ListServicesRequest, ServiceView, SiteState};
+use console::instant::{age, time};
 use jiff::{SignedDuration, Timestamp};
 use model::CertificateSummary;
 use serde_json::{Value, json};
@@ -20,6 +20,8 @@ const COLUMNS: Columns = Columns {
         ("URL", "URL"),
         ("Service", "SERVICE"),
         ("Mode", "MODE"),
+        ("Status", "STATUS"),
+        ("Answered", "ANSWERED"),
         ("Certificate", "CERTIFICATE"),
         ("Requests", "REQUESTS"),
         ("Failed", "FAILED"),
@@ -32,6 +34,8 @@ const COLUMNS: Columns = Columns {
         "URL",
         "Service",
         "Mode",
+        "Status",
+        "Answered",
         "Certificate",
         "Rate",
         "Errors",
@@ -55,15 +59,20 @@ pub(crate) fn perform(SiteCommand::Ls(args): SiteCommand, invocation: &Invocatio
         ..Query::default()
     })?;
     let mut certificates = Vec::new();
+    let mut services = Vec::new();
     if let Recorded::Cluster(client) = &recorded {
         certificates = client
             .certificates(CertificatesRequest::default())?
             .certificates;
+        services = client
+            .list_services(ListServicesRequest::default())?
+            .services;
     }
     let steps = reply.steps(&window);
     let row = |site: &SiteInfo| {
         row(
             site,
+            probed(site, &services),
             &certificates,
             steps[0].load(|key| key.site == site.key.site),
         )
@@ -74,7 +83,30 @@ pub(crate) fn perform(SiteCommand::Ls(args): SiteCommand, invocation: &Invocatio
     Ok(0)
 }
 
-fn row(site: &SiteInfo, certificates: &[CertificateSummary], load: Option<SiteLoad>) -> Value {
+fn probed<'a>(site: &SiteInfo, services: &'a [ServiceView]) -> Option<&'a SiteState> {
+    let view = services.iter().find(|view| {
+        view.service
+            .as_ref()
+            .is_some_and(|service| service.spec.name == site.key.service)
+    })?;
+    view.sites.iter().find(|state| state.site == site.key.site)
+}
+
+fn row(
+    site: &SiteInfo,
+    probed: Option<&SiteState>,
+    certificates: &[CertificateSummary],
+    load: Option<SiteLoad>,
+) -> Value {
+    let status = match probed {
+        Some(state) if state.is_broken => "down",
+        Some(state) if state.answers => "up",
+        Some(_) => "failing",
+        None => "unknown",
+    };
+    let answered = probed
+        .and_then(|state| state.answered_ms)
+        .map(spec::Timestamp::from_millis);
     let certificate = match site.certificate(certificates) {
         None if site.has_tls => "unknown here".to_owned(),
         None => "-".to_owned(),
@@ -92,6 +124,8 @@ fn row(site: &SiteInfo, certificates: &[CertificateSummary], load: Option<SiteLo
         "URL": one_line(&site.url()),
         "Service": one_line(&site.key.service),
         "Mode": if site.is_in_maintenance { "maintenance" } else { "live" },
+        "Status": status,
+        "Answered": answered.map_or_else(|| "-".to_owned(), |time| format!("{} ago", age(time))),
         "Certificate": certificate,
         "Requests": load.as_ref().map(|load| load.traffic.requests()),
         "Failed": load.as_ref().map(|load| load.traffic.failed),

@@ -34,10 +34,14 @@ pub(crate) fn approve(args: &Args, invocation: &Invocation) -> Outcome {
     };
     let reply = client.approve_service(request)?;
     reply.warnings.iter().for_each(|warning| warn(warning));
-    print(&format!("{}\n", args.service))?;
     if args.page {
+        print(&format!(
+            "The current front page of {} is its usual one now\n",
+            args.service
+        ))?;
         return Ok(0);
     }
+    print(&format!("{}\n", args.service))?;
 
     let view = reply.service.unwrap_or_default();
     let begun = ChangedService {

@@ -10,7 +10,7 @@ use client::Client;
 use console::instant::age;
 use diagnosis::{Kind, Object, Problem, Subject};
 use jiff::Timestamp;
-use model::http::Site;
+use model::http::{Page, Site};
 use model::{STACK_LABEL, Task, TaskState};
 use tonic::{Code, Status};
 
@@ -78,7 +78,10 @@ pub(super) fn services(
         let mut report = Report::of(subject, &list);
         report.title += &format!(": {}", replicas(view, service));
         for site in Site::served(&service.spec) {
-            let note = last_answer(&site.name(), &view.sites);
+            let mut note = last_answer(&site.name(), &view.sites);
+            if let Some(usual) = service.usual_pages.get(&site.name()) {
+                note += &format!("; it usually {}", description(usual.page));
+            }
             report
                 .entries
                 .push(Problem::new(report.subject.clone(), Kind::Detail, note));
@@ -107,6 +110,15 @@ pub(super) fn services(
         reports.push(report);
     }
     Ok(reports)
+}
+
+/// Continues the words "the front page".
+fn description(page: Page) -> String {
+    if page.is_installer {
+        "shows an installer".to_owned()
+    } else {
+        format!("has status {}", page.status)
+    }
 }
 
 /// Says when the front page of a site has last answered a probe.

@@ -20,7 +20,7 @@ pub use labels::{
 };
 pub use maintenance::{InvalidPage, Maintenance, has_maintenance_page, with_maintenance};
 pub use options::{ForwardAuth, RateLimit, RouteOptions};
-pub use page::{Page, PageBody, Shortfall};
+pub use page::{Page, PageBody, Shortfall, is_installer_word};
 pub use probes::{PageProbes, UsualPage};
 pub use responses::ResponseCounts;
 pub use users::{UsersError, users};

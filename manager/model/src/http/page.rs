@@ -4,6 +4,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// As in "Setup Configuration File", which WordPress shows without its settings.
+const MAX_INSTALLER_WORDS: usize = 3;
+
 /// The last answer to a GET for the front page, after the redirects within the site.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message, Serialize, Deserialize)]
 pub struct Page {
@@ -13,7 +16,7 @@ pub struct Page {
     /// The kind of its body.
     #[prost(enumeration = "PageBody", tag = "2")]
     pub body: i32,
-    /// Whether its title has the word "install" or "setup".
+    /// Whether its title is that of an installer, or the redirects have led to a path of one.
     #[prost(bool, tag = "3")]
     pub is_installer: bool,
     /// Whether the redirects came to no end.
@@ -53,7 +56,7 @@ pub enum Shortfall {
     #[error("is empty")]
     Empty,
     /// Its `</html>` is gone, as in a waiting page, or after an error in the middle of the page.
-    #[error("is no longer a complete HTML page")]
+    #[error("is not a complete HTML page")]
     Incomplete,
     /// It has become an installer, which any visitor could complete.
     #[error("shows an installer")]
@@ -85,8 +88,7 @@ impl Page {
         Page {
             status: status.into(),
             body: kind.into(),
-            is_installer: title(&text)
-                .is_some_and(|title| title.contains("install") || title.contains("setup")),
+            is_installer: title(&text).is_some_and(names_installer),
             is_loop: false,
         }
     }
@@ -109,8 +111,7 @@ impl Page {
         }
 
         let has_more = !before.is_success() || self.body() > before.body();
-        before.is_error()
-            || (self.is_success() && (has_more || (before.is_installer && !self.is_installer)))
+        self.is_success() && (has_more || (before.is_installer && !self.is_installer))
     }
 
     fn is_success(self) -> bool {
@@ -143,6 +144,21 @@ impl Page {
     }
 }
 
+/// Whether a title in lower case is that of an installer. Those are short, unlike the title of an
+/// article about an installation.
+fn names_installer(title: &str) -> bool {
+    let mut parts = title.split(['-', '|', ':', '&', ';', '·', '–', '—', '›', '»']);
+    parts.any(|part| {
+        let words = part.split_whitespace();
+        words.clone().count() <= MAX_INSTALLER_WORDS && words.clone().any(is_installer_word)
+    })
+}
+
+/// Whether a word in lower case, from a title or a path, stands for an installer.
+pub fn is_installer_word(word: &str) -> bool {
+    matches!(word, "install" | "installer" | "installation" | "setup")
+}
+
 /// Returns the content of the first `title` element of a page in lower case.
 fn title(html: &str) -> Option<&str> {
     let (_, tag) = html.split_once("<title")?;
@@ -172,6 +188,11 @@ mod tests {
 
         for (before, now, expected) in [
             (good, page(200, "<title>Sale</title></html>"), None),
+            (
+                good,
+                page(200, "<title>How to install Linux</title></html>"),
+                None,
+            ),
             (good, page(404, SHOP), Some(not_found)),
             (good, page(200, "\n"), Some(Shortfall::Empty)),
             (good, page(200, "starting up"), Some(Shortfall::Incomplete)),

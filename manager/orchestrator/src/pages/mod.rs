@@ -63,7 +63,7 @@ pub fn learn(view: &View, service: &Service, probes: &[PageProbes]) -> Option<Ch
 }
 
 /// Makes the front pages of a service that are reported as worse its usual ones. Returns `None` if
-/// it has no such page.
+/// it has no such page. An error can't be approved, because that would hide every later outage.
 pub fn approve(view: &View, service: &Service, probes: &[PageProbes]) -> Option<Change> {
     let mut approved = service.clone();
     let mut has_any = false;
@@ -71,6 +71,7 @@ pub fn approve(view: &View, service: &Service, probes: &[PageProbes]) -> Option<
         if let Some(Fault {
             path: None, page, ..
         }) = report.fault
+            && !page.is_error()
         {
             approved
                 .usual_pages
@@ -148,9 +149,7 @@ fn describe(probes: &PageProbes, page: Page, usual: Option<Page>) -> Option<Stri
     }
 
     let is_front_page = probes.path.is_none();
-    if is_front_page && usual.is_some_and(Page::is_error) {
-        None
-    } else if page == Page::NO_ANSWER {
+    if page == Page::NO_ANSWER {
         Some("does not answer".to_owned())
     } else if page.is_loop {
         Some("redirects in a loop".to_owned())

@@ -169,10 +169,19 @@ fn an_error_needs_no_usual_page_but_a_first_start_may_take_its_time() {
     let mut shop = Shop::new(FailureAction::Rollback);
     assert_eq!(shop.shows(503, ""), None);
     assert!(!reports(&shop.view, &shop.service, &shop.probes)[0].answers);
-    assert!(approve(&shop.view, &shop.service, &shop.probes).is_none());
-
     assert!(shop.shows(500, "").is_some());
-    assert!(approve(&shop.view, &shop.service, &shop.probes).is_some());
+}
+
+#[test]
+fn a_worse_page_can_be_approved_but_an_error_cannot() {
+    let mut shop = Shop::new(FailureAction::Rollback);
+    shop.shows(200, SHOP);
+
+    for (status, is_approved) in [(200, true), (404, true), (500, false), (503, false)] {
+        assert!(shop.shows(status, "").is_some());
+        let change = approve(&shop.view, &shop.service, &shop.probes);
+        assert_eq!(change.is_some(), is_approved, "{status}");
+    }
 }
 
 #[test]

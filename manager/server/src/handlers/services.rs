@@ -121,7 +121,7 @@ pub(crate) async fn approve(
             let probes = manager.dispatcher().requests().page_probes(known, now());
             let change = orchestrator::pages::approve(view, known, &probes).ok_or_else(|| {
                 Status::failed_precondition(format!(
-                    "no front page of {name} is reported as a problem; see `minictl why {name}`"
+                    "no front page of {name} is reported as changed, and an error can't be approved; see `minictl why {name}`"
                 ))
             })?;
             Ok(vec![change])

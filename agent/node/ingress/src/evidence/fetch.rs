@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::header::{ACCEPT, CONTENT_TYPE, COOKIE, HOST, LOCATION, USER_AGENT};
 use http::{Request, Response, Uri};
 use hyper::body::{Body, Incoming};
-use model::http::Page;
+use model::http::{Page, is_installer_word};
 use tokio::time::timeout;
 
 use super::cookies::Cookies;
@@ -88,7 +88,13 @@ impl Location {
                 Some(next) if redirects < MAX_REDIRECTS => path = next,
                 _ => {
                     let is_loop = next.is_some();
-                    return Some(Page { is_loop, ..page });
+                    let is_installer =
+                        page.is_installer || (redirects > 0 && is_of_installer(&path));
+                    return Some(Page {
+                        is_loop,
+                        is_installer,
+                        ..page
+                    });
                 }
             }
             redirects += 1;
@@ -157,6 +163,17 @@ impl Location {
 
         let mut sender = upstream::open_new(backend, target).await.ok()?;
         sender.send(request.ok()?).await.ok()
+    }
+}
+
+/// Whether a path is like `/wp-admin/install.php` or `/setup`. Unlike a title, it is the same in
+/// all languages.
+fn is_of_installer(path: &str) -> bool {
+    let path = path.split('?').next().unwrap_or_default();
+    match path.strip_suffix(".php") {
+        Some(script) => script.rsplit('/').next().is_some_and(is_installer_word),
+        // A deeper one, such as `/docs/install`, is often the first page of a manual.
+        None => is_installer_word(path.trim_matches('/')),
     }
 }
 

@@ -96,6 +96,10 @@ fn advice(service: &str, fault: &Fault) -> Advice {
     let approve = format!("`minictl service approve --page {service}`");
     Advice::text(if fault.path.is_some() {
         format!("{logs}; if the path is wrong, change the site's `probe-path`")
+    } else if fault.page.is_unavailable() {
+        format!("{logs}, and check that what it needs answers, such as its database")
+    } else if fault.page.is_error() {
+        format!("{logs}; if it never has a front page, set the site's `probe-interval` to 0s")
     } else if fault.page.is_installer {
         format!(
             "any visitor can complete that, so run `minictl maintenance on` in its folder, and check its volumes and its database; if the page is meant to be so, run {approve}"
