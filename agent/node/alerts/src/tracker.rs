@@ -44,6 +44,11 @@ pub struct AlertHistory {
     earlier_ms: u64,
     is_firing: bool,
     was_resolved: bool,
+    /// The most problems that were reported at once, since it last began to fire.
+    reported: usize,
+    /// Since when there are more than that.
+    #[serde(rename = "more_since_ms")]
+    more_since: Option<Timestamp>,
 }
 
 /// That problems of one subject have begun or ended, or a deployment has. This is also the JSON of
@@ -116,12 +121,16 @@ impl Tracker {
         let mut due = BTreeMap::<(Status, String), Vec<String>>::new();
         self.problems.retain(|subject, known| {
             known.retain(|kind, problem| {
-                let is_present = of(subject).any(|found| found.kind.name() == kind);
+                let count = of(subject)
+                    .filter(|found| found.kind.name() == kind)
+                    .count();
+                let is_present = count > 0;
                 // A problem has not gone just because it could not be looked for.
                 if !is_present && !is_complete {
                     return true;
                 }
-                if let Some(status) = problem.step(is_present, after, now) {
+                let status = problem.step(is_present, after, now);
+                if let Some(status) = problem.count(count, status, after, now) {
                     due.entry((status, subject.clone()))
                         .or_default()
                         .push(kind.clone());
@@ -233,6 +242,27 @@ impl AlertHistory {
         }
         None
     }
+
+    /// Notes the number of problems after a [step](Self::step) with this `status`. It fires again
+    /// if that has grown, or a problem that lasts would hide each later one of its kind.
+    fn count(
+        &mut self,
+        count: usize,
+        status: Option<Status>,
+        after: Duration,
+        now: Timestamp,
+    ) -> Option<Status> {
+        let has_grown = self.is_firing && count > self.reported.max(1);
+        self.more_since = has_grown.then(|| self.more_since.unwrap_or(now));
+
+        let has_lasted = self.more_since.is_some_and(|since| now - since >= after);
+        let status = status.or(has_lasted.then_some(Status::Firing));
+        if status.is_some() {
+            self.reported = count;
+            self.more_since = None;
+        }
+        status
+    }
 }
 
 #[cfg(test)]
@@ -248,6 +278,7 @@ mod tests {
                 't' => &[Kind::Failing],
                 'v' => &[Kind::Volume],
                 'b' => &[Kind::Failing, Kind::Volume],
+                'w' => &[Kind::Volume, Kind::Volume],
                 '?' => &[Kind::Unchecked],
                 _ => &[Kind::RolledBack, Kind::Webhook],
             };
@@ -277,6 +308,10 @@ mod tests {
     fn a_problem_is_reported_when_it_lasts_and_when_it_has_ended() {
         for (minutes, expected) in [
             ("tt", ""),
+            (
+                "vvvwwwvwww",
+                "2 Firing volume, 5 Firing volume, 12 Resolved volume",
+            ),
             ("tttttt", "2 Firing failing, 8 Resolved failing"),
             ("ttt..t", "2 Firing failing, 8 Resolved failing"),
             ("t...t...t", "8 Firing failing, 11 Resolved failing"),
