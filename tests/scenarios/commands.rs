@@ -9,7 +9,7 @@ use scenario::{
 };
 use tests::{Output, Running, wait};
 
-use crate::lab::{IMAGE, Lab, MANAGER, probe};
+use crate::lab::{IMAGE, Lab, MANAGER};
 
 /// The option of commands that would wait for ever for a host that is lost.
 const WAIT: &str = "--wait-timeout 15s";
@@ -275,17 +275,11 @@ impl Lab {
 
     fn set_site(&self, fails: bool) {
         let mark = self.shared.path().join("site-fails");
-        let mut state = self.state();
-        if state.visitor.take().is_some() {
-            fs::remove_file(&mark).expect("remove the mark");
-        }
+        let has_failed = std::mem::replace(&mut self.state().is_site_broken, fails);
         if fails {
             fs::write(&mark, "").expect("write the mark");
-            let mut command = self
-                .cluster
-                .command(MANAGER, &probe().display().to_string());
-            command.args(["visit", "shop.test", &SITE_PORT.to_string()]);
-            state.visitor = Some(Running::start(command));
+        } else if has_failed {
+            fs::remove_file(&mark).expect("remove the mark");
         }
     }
 

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tests::cluster::program;
 use tests::image::{Compression, Image, Layer};
 use tests::registry::Registry;
-use tests::{Cluster, Host, Running, wait};
+use tests::{Cluster, Host, wait};
 
 pub(crate) const MANAGER: &str = "node1";
 /// The host on which clones run. It is no node.
@@ -56,8 +56,8 @@ pub(crate) struct State {
     pub(crate) has_left: [bool; 3],
     /// The registries, one for each host; none while the registry is away.
     pub(crate) registries: Vec<Registry>,
-    /// The process that sends requests to the site while that fails.
-    pub(crate) visitor: Option<Running>,
+    /// Whether the site answers with errors. It has no visitors, so only probes can notice that.
+    pub(crate) is_site_broken: bool,
     /// The commands that remove the projects and containers that were started on hosts.
     pub(crate) tidying: Vec<(Node, String)>,
     /// The IDs of the backups that were made, by their numbers in the script.
@@ -98,7 +98,7 @@ impl Lab {
                 disks: [Disk::Good; 3],
                 has_left: [false; 3],
                 registries: Vec::new(),
-                visitor: None,
+                is_site_broken: false,
                 tidying: Vec::new(),
                 backup_ids: BTreeMap::new(),
                 serial: 0,

@@ -145,7 +145,7 @@ impl Lab {
         let listed = self.list("service ls");
         let volumes = self.list("volume ls --cluster");
         let metrics = self.curl(&format!("http://{METRICS}/metrics")).ok().stdout;
-        let is_visited = self.state().visitor.is_some();
+        let is_site_broken = self.state().is_site_broken;
         let show = |service: &Value| {
             let spec = &service["Spec"];
             let variables = spec["TaskTemplate"]["ContainerSpec"]["Env"].as_array();
@@ -177,7 +177,7 @@ impl Lab {
             Service {
                 replicas: if is_stopped { 0 } else { replicas },
                 has_backups: volumes.iter().any(is_backed_up),
-                has_failing_site: is_visited && name == "shop_web" && self.site_fails(),
+                has_failing_site: is_site_broken && name == "shop_web" && self.site_fails(),
                 verdicts,
                 template,
             }

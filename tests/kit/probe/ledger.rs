@@ -6,7 +6,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::process::exit;
 use std::thread::{sleep, spawn};
@@ -42,19 +42,6 @@ pub(crate) fn run() {
             // The disk may be full. The model only counts the rows that it finds there.
             let _ = append("/data/rows", &row);
             fs::remove_file("/dev/row").expect("acknowledge the row");
-        }
-    }
-}
-
-/// Sends requests for a host name to a port of this host, for ever.
-pub(crate) fn visit(host: &str, port: u16) {
-    let request = format!("GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-    loop {
-        sleep(Duration::from_millis(100));
-        // The site may not be deployed.
-        if let Ok(mut stream) = TcpStream::connect(("127.0.0.1", port)) {
-            let _ = stream.write_all(request.as_bytes());
-            let _ = io::copy(&mut stream, &mut io::sink());
         }
     }
 }

@@ -11,18 +11,18 @@
 //! probe tiocsti           pushes a character into the terminal's input
 //! probe hold              waits for SIGTERM, then prints `graceful` and ends with 0
 //! probe ledger [true]     is the service of the random operator; with `true` it ends at once
-//! probe visit HOST PORT   keeps sending requests to a site
 //! probe ignore            ignores SIGTERM and sleeps
 //! probe udp PORT          answers each datagram with the same bytes
 //! probe unix PATH         says `hello` to a Unix socket, prints the answer
 //! probe keys PATH         prints the answer of an SSH agent that is asked for its keys
 //! probe notify MESSAGE    sends a message to `NOTIFY_SOCKET`
 //! probe caller PORT       tells each caller its address, over TCP and UDP
-//! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as MANNER says: graceful or abrupt
-//! probe flood ADDRESS KIND COUNT   makes so many connections at once that say `noise`, `http` (in the clear), `hello` (the start
+//! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as
+//! MANNER says: graceful or abrupt probe flood ADDRESS KIND COUNT   makes so many connections at
+//! once that say `noise`, `http` (in the clear), `hello` (the start
 //!                         of a TLS handshake) or nothing (`silent`: they stay for two seconds), prints how many it made
-//! probe ask TARGET...     asks at each `tcp/ADDRESS:PORT` or `udp/ADDRESS:PORT`, prints what comes of it
-//! ```
+//! probe ask TARGET...     asks at each `tcp/ADDRESS:PORT` or `udp/ADDRESS:PORT`, prints what comes
+//! of it ```
 
 mod ask;
 mod flood;
@@ -51,7 +51,6 @@ fn main() {
         ["hold"] => hold(),
         ["ledger"] => ledger::run(),
         ["ledger", "true"] => {}
-        ["visit", host, port] => ledger::visit(host, port.parse().expect("a port")),
         ["ignore"] => ignore(),
         ["caller", port] => caller(port.parse().expect("a port")),
         ["flood", address, kind, count] => flood::flood(

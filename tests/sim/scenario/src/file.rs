@@ -176,7 +176,7 @@ impl File {
         let site = match owner {
             Owner::Stack(name) if self.site => format!(
                 "
-      labels: {{mini.http.host: {name}.test}}
+      labels: {{mini.http.host: {name}.test, mini.http.probe-interval: 2s}}
     ports: [{{target: 80, published: {SITE_PORT}, mode: http}}]"
             ),
             _ => String::new(),
