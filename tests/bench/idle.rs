@@ -1,17 +1,18 @@
-//! The cost of a single server whose applications do nothing.
+//! A single server whose applications do nothing: its cost, and how soon it notices an incident.
 
+use std::ops::Range;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tests::Cluster;
 use tests::cluster_registry::BUSYBOX;
+use tests::{Cluster, Running, wait};
 
 use crate::measure::{Candidate, Count, in_turns, memory, memory_in, processor_time};
 use crate::row::Bound::{AtMost, Below};
 use crate::row::{Bar, Row};
 use crate::volumes::Measure;
 
-pub(crate) const ROWS: [(&str, Measure); 1] = [("idle-node", rows)];
+pub(crate) const ROWS: [(&str, Measure); 2] = [("idle-node", rows), ("quiet-site", quiet_site)];
 
 const APPLICATIONS: Count = Count(100);
 const ROUNDS: Count = Count(9);
@@ -36,15 +37,10 @@ fn rows() -> Vec<Row> {
     let all = APPLICATIONS.get();
     let quarter = all.div_ceil(4);
 
-    let [one, some, many] = [0..1, 1..quarter, quarter..all].map(|numbers| {
-        for number in numbers {
-            let file = write_application(&cluster, number);
-            let up = ["stack", "up", "--monitor", "0s", "-c", &file];
-            cluster.on("node1", up).ok();
-        }
-        sleep(SETTLING);
-        measure(&cluster)
-    });
+    let [one, some, many] =
+        [0..1, 1..quarter, quarter..all].map(|numbers| deploy_and_measure(&cluster, numbers, ""));
+    let times_of_commands = commands(&cluster);
+    let unprobed = deploy_and_measure(&cluster, 0..all, "mini.http.probe-interval: 0s");
 
     let row = |work: String, ours, unit, bar| Row {
         work,
@@ -88,13 +84,66 @@ fn rows() -> Vec<Row> {
                 Bar::limit(AtMost(4.0)),
             )
         },
+        Row {
+            peer: Some(("without probes", unprobed.percent)),
+            ..row(
+                format!("{all} idle applications: probes"),
+                many.percent,
+                "%",
+                Bar::limit(AtMost(1.2)),
+            )
+        },
     ];
-    rows.extend(commands(&cluster));
+    rows.extend(times_of_commands);
     rows
 }
 
+fn deploy_and_measure(cluster: &Cluster, numbers: Range<usize>, label: &str) -> Usage {
+    for number in numbers {
+        let file = write_application(cluster, number, label);
+        let up = ["stack", "up", "--monitor", "0s", "-c", &file];
+        cluster.on("node1", up).ok();
+    }
+    sleep(SETTLING);
+    measure(cluster)
+}
+
+/// Breaks a site without visitors just after a probe, which is the worst moment.
+fn quiet_site() -> Vec<Row> {
+    let mut cluster = Cluster::unjoined_hosts(1).expect("root");
+    cluster.registry(&["node1"]);
+    let mut python = cluster.command("node1", "python3");
+    python.args(["-c", include_str!("../e2e/services/webhook.py")]);
+    python.arg(cluster.host().write_file("mode", ""));
+    let webhook = Running::start(python);
+
+    let file = write_application(&cluster, 0, "");
+    cluster.on("node1", ["stack", "up", "-c", &file]).ok();
+    let set = "alert set --webhook http://u:hunter2@127.0.0.1:9000/hunter2";
+    cluster.on("node1", set).ok();
+    sleep(SETTLING);
+
+    cluster
+        .on("node1", "service exec app0_web rm index.html")
+        .ok();
+    let began = Instant::now();
+    wait::within(Duration::from_mins(10), || {
+        webhook.stdout().find("status 404")
+    })
+    .expect("an alert");
+    vec![Row {
+        work: "from an incident at a site without visitors to its alert".to_owned(),
+        rounds: "1".to_owned(),
+        ours: began.elapsed().as_secs_f64(),
+        peer: None,
+        unit: "s",
+        bar: Bar::limit(Below(240.0)),
+    }]
+}
+
 /// Writes the file of an application with two tasks, a volume and a site. Returns its path.
-fn write_application(cluster: &Cluster, number: usize) -> String {
+/// `label` is one more for the site, and may be empty.
+fn write_application(cluster: &Cluster, number: usize, label: &str) -> String {
     let file = format!(
         "name: app{number}
 services:
@@ -103,7 +152,7 @@ services:
     init: true
     command: sh -c 'echo >index.html; exec httpd -f'
     ports: [{{target: 80, published: 80, mode: http}}]
-    deploy: {{labels: {{mini.http.host: app{number}.test}}}}
+    deploy: {{labels: {{mini.http.host: app{number}.test, {label}}}}}
   store: {{image: '{BUSYBOX}', init: true, command: sleep 99999, volumes: ['data:/data']}}
 volumes: {{data: }}"
     );
@@ -137,7 +186,7 @@ fn measure(cluster: &Cluster) -> Usage {
 }
 
 fn commands(cluster: &Cluster) -> Vec<Row> {
-    let file = write_application(cluster, 0);
+    let file = write_application(cluster, 0, "");
     let lines: [(&str, &[&str], f64); 3] = [
         ("an unchanged up", &["up", "-d", "-f", &file], 71.0),
         ("ps", &["ps"], 42.0),

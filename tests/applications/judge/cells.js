@@ -67,7 +67,7 @@ class Cells {
     else seen = await this.change(action);
 
     if (seen.serves) this.previous = action;
-    return seen;
+    return { ...seen, alarms: this.deployment.alarms.splice(0) };
   }
 
   /** Brings the application into the state in which an action begins. */

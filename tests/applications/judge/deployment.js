@@ -1,8 +1,11 @@
 // One application on a lab of its own, as a stack on one server or two, or in Docker Swarm.
 const { execFileSync } = require('node:child_process');
+const { once } = require('node:events');
 const fs = require('node:fs');
+const http = require('node:http');
 const os = require('node:os');
 const path = require('node:path');
+const { json } = require('node:stream/consumers');
 const { lab, succeeded } = require('./lab');
 
 const APPLICATIONS = path.dirname(__dirname);
@@ -32,6 +35,8 @@ class Deployment {
     this.log = undefined;
     /** Where the application reports its jobs. */
     this.webhook = '';
+    /** The texts of the problems that mini has sent as alerts. */
+    this.alarms = [];
   }
 
   async start() {
@@ -47,6 +52,18 @@ class Deployment {
     for (const release of [1, 2]) await this.importImage(`shop:${release}`, release, `STOPSIGNAL ${application.stopSignal ?? 'SIGTERM'}`);
     if (application.isBehindNginx) await this.importImage('nginx', 1, 'CMD ["nginx"]', 'STOPSIGNAL SIGQUIT');
     if (application.hasJobs) await this.importImage('redis', 1, 'CMD ["redis-server", "--protected-mode", "no", "--dir", "/tmp"]');
+    if (kind !== 'swarm') await this.receiveAlerts();
+  }
+
+  async receiveAlerts() {
+    const server = http.createServer(async (request, response) => {
+      const { alerts } = await json(request);
+      this.alarms.push(...alerts.filter((alert) => alert.status !== 'resolved').map((alert) => alert.text));
+      response.end();
+    });
+    const address = judgeAddress(this.row);
+    await once(server.listen(0, address).unref(), 'listening');
+    succeeded(await this.run('minictl', 'alert', 'set', '--webhook', `http://${address}:${server.address().port}`));
   }
 
   async importImage(name, release, ...instructions) {

@@ -39,6 +39,8 @@ function missedBars({ row, action, seen, error }) {
   // A bad release may fail the requests by which it is found out.
   if (action.fault) return missed;
 
+  if (seen.alarms?.length) missed.push(`false alarm: ${seen.alarms[0]}`);
+
   for (const [kind, title] of Object.entries(COUNTS)) {
     if (seen[kind]?.failed) missed.push(title);
   }
