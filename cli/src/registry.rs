@@ -189,7 +189,7 @@ impl RegistryArgs {
 
 /// Returns a spec for each image that a service mounts, as if another service ran that image. So
 /// the rules for the own image of a service hold for these too.
-fn stand_ins(spec: &ServiceSpec) -> Vec<ServiceSpec> {
+pub(crate) fn stand_ins(spec: &ServiceSpec) -> Vec<ServiceSpec> {
     let mut stand_ins = Vec::new();
     for mount in &spec.task.container.mounts {
         if let Some(image) = mount.image() {
@@ -204,13 +204,13 @@ fn stand_ins(spec: &ServiceSpec) -> Vec<ServiceSpec> {
     stand_ins
 }
 
-fn with_stand_ins(specs: &[ServiceSpec]) -> Vec<ServiceSpec> {
+pub(crate) fn with_stand_ins(specs: &[ServiceSpec]) -> Vec<ServiceSpec> {
     let mounted = specs.iter().flat_map(stand_ins);
     specs.iter().cloned().chain(mounted).collect()
 }
 
 /// Makes a service mount the images that its [`stand_ins`] have got.
-fn mount_images_of(spec: &mut ServiceSpec, stand_ins: Vec<ServiceSpec>) {
+pub(crate) fn mount_images_of(spec: &mut ServiceSpec, stand_ins: Vec<ServiceSpec>) {
     let mounts = spec.task.container.mounts.iter_mut();
     for (mount, stand_in) in mounts
         .filter(|mount| mount.image().is_some())

@@ -12,7 +12,7 @@ use crate::cluster_images;
 use crate::commands::image::upload;
 use crate::failure::Failure;
 use crate::invocation::{Invocation, ThisHost};
-use crate::registry::runs;
+use crate::registry::{mount_images_of, runs, stand_ins, with_stand_ins};
 
 /// Pushes these images to the cluster, unless this is for a plan, and puts their IDs into the spec.
 /// `running` are the services as they are. With `pulls_all`, the registry is asked again for those
@@ -25,8 +25,15 @@ pub(crate) fn send(
     is_plan: bool,
     invocation: &Invocation,
 ) -> Result<(), Failure> {
+    let running = with_stand_ins(running);
+    let mut mounted: Vec<Vec<ServiceSpec>> = stack.services.iter().map(stand_ins).collect();
+
     let mut pushed = BTreeSet::new();
-    for spec in &mut stack.services {
+    for spec in stack
+        .services
+        .iter_mut()
+        .chain(mounted.iter_mut().flatten())
+    {
         let Some(name) = short_name(spec) else {
             continue;
         };
@@ -62,6 +69,10 @@ pub(crate) fn send(
             print_stderr(&format!("Using this host's image {name}\n"));
             print_stderr(&upload::push_as(&engine, &image, &name, invocation)?);
         }
+    }
+
+    for (spec, stand_ins) in stack.services.iter_mut().zip(mounted) {
+        mount_images_of(spec, stand_ins);
     }
     Ok(())
 }
