@@ -37,6 +37,12 @@ pub(crate) fn warn_of_undone(volume: &VolumeSummary) {
     }
 }
 
+/// Whether a volume has no name of its own, but is named after the slot that uses it.
+pub(crate) fn is_anonymous(volume: &VolumeSummary) -> bool {
+    let mut slots = volume.users.iter();
+    slots.any(|slot| volume.name.starts_with(&format!("{slot}.")))
+}
+
 /// An operation that has ended.
 pub(crate) struct FinishedOperation {
     pub(crate) operation: VolumeOperation,

@@ -36,6 +36,7 @@ mod progress;
 #[cfg(target_os = "linux")]
 mod recorded;
 mod registry;
+mod restored_sites;
 mod stored_file;
 mod terminal;
 

@@ -41,19 +41,18 @@ pub fn attribute_to_dependencies(
             })
         };
 
-        if let Some(cause) = find(Kind::Failing) {
+        // A service that was stopped on purpose becomes a problem when another one misses it.
+        if let Some(cause) = find(Kind::Failing).or_else(|| find(Kind::Stopped)) {
+            problems[cause].kind = Kind::Failing;
             let advice = format!("it needs {}, so repair that first", problems[cause].subject);
             absorb(problems, cause, index);
             problems[index].advice = Some(Advice::text(advice));
-        } else if let Some(stopped) = find(Kind::Stopped) {
-            let addition = format!("; it needs {}, which is stopped", problems[stopped].subject);
-            problems[index].cause += &addition;
         }
     }
 }
 
-/// Makes the failures of the services that a lost node affects a part of that node's problem. They
-/// stay in the list as details.
+/// Makes the failures of the services that a lost node or its full disk affects a part of that
+/// node's problem. They stay in the list as details.
 pub fn attribute_to_nodes(problems: &mut [Problem]) {
     for index in 0..problems.len() {
         let consequence = &problems[index];
@@ -62,8 +61,9 @@ pub fn attribute_to_nodes(problems: &mut [Problem]) {
         else {
             continue;
         };
-        let is_cause =
-            |node: &Problem| node.kind == Kind::Unreachable && node.concerns(&service.id);
+        let is_cause = |node: &Problem| {
+            matches!(node.kind, Kind::Unreachable | Kind::Disk) && node.concerns(&service.id)
+        };
         let Some(cause) = problems.iter().position(is_cause) else {
             continue;
         };

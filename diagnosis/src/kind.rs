@@ -111,6 +111,11 @@ kinds! {
 }
 
 impl Kind {
+    /// Whether the managers only know of such a problem if its host tells them.
+    pub fn is_only_seen_by_host(self) -> bool {
+        matches!(self, Kind::Log | Kind::Record | Kind::Setup)
+    }
+
     /// Returns the kind with this [name](Kind::name).
     pub fn named(name: &str) -> Option<Kind> {
         Kind::ALL.iter().copied().find(|kind| kind.name() == name)

@@ -19,6 +19,7 @@ const COLUMNS: Columns = Columns {
         ("Host", "HOST"),
         ("Deployment", "DEPLOYMENT"),
         ("Of", "BACKUP OF"),
+        ("Drill", "DRILL"),
     ],
     shown: &["Time", "Age", "Size", "Uploaded", "ID", "Of"],
 };
@@ -74,7 +75,14 @@ impl Listed {
         if backup.is_incomplete {
             owner += " (incomplete)";
         }
+        let drill = backup
+            .passed_drill
+            .map(|has_passed| if has_passed { "passed" } else { "failed" });
+        if let Some(drill) = drill {
+            owner += &format!(" (drill {drill})");
+        }
         json!({
+            "Drill": drill.unwrap_or("-"),
             "ID": backup.short_id(),
             "Time": time(backup.taken_at),
             "Age": age(backup.taken_at),

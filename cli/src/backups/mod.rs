@@ -13,6 +13,9 @@ use spec::Timestamp;
 use crate::failure::Failure;
 use crate::output::age::parse_moment;
 
+/// What no snapshot and no backup can have.
+pub(crate) const ONLY_IN_MEMORY: &str = "The restored data lacks what a program such as Redis had only in memory, unless `x-snapshot` has made it save that.";
+
 /// What a backup only does if a person asks for it.
 #[derive(Debug, clap::Args)]
 #[group(id = "override", multiple = false)]

@@ -219,7 +219,7 @@ fn print_sums(
             ],
         ),
     };
-    let sum = |(group, traffic): &(&Group, Traffic)| {
+    let sum = |(group, traffic): &(Group, Traffic)| {
         json!({
             "Site": or_dash(&group.site),
             name: one_line(&group.value),

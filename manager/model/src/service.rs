@@ -96,6 +96,13 @@ pub struct Service {
     pub usual_pages: BTreeMap<String, crate::http::UsualPage>,
 }
 
+impl Service {
+    /// Whether `other` is this service, or belongs to the same stack.
+    pub fn is_of_same_application(&self, other: &Service) -> bool {
+        self.id == other.id || (!self.stack_id.is_empty() && self.stack_id == other.stack_id)
+    }
+}
+
 /// The spec of a service.
 #[derive(Clone, PartialEq, prost::Message)]
 #[prost(prost_path = "crate::wire")]

@@ -21,6 +21,8 @@ use crate::stability;
 const REPORTED_FOR: Duration = Duration::from_mins(2);
 /// How long a move waits for the first answer of the task that it replaces.
 const BASELINE_WAIT: Duration = Duration::from_secs(5);
+/// How long sites are probed more often after a restore, while their databases start.
+const PROBED_AFTER_RESTORE: Duration = Duration::from_mins(1);
 /// How long the leader may need to notice a move and to begin its probes. No task of a site is
 /// stopped for a move earlier, however short its `monitor` is.
 pub(crate) const PROBING_TIME: Duration = Duration::from_secs(2);
@@ -92,6 +94,29 @@ pub(crate) fn probed_sites(view: &View, now: Timestamp) -> BTreeSet<String> {
                 .filter(|user| is_judged(user))
                 .map(|user| user.spec.name.clone()),
         );
+    }
+    sites
+}
+
+/// Returns the names of the services of each application whose volumes the operator has just
+/// restored. The command waits until their sites have answered again.
+pub(crate) fn restored_sites(view: &View, now: Timestamp) -> BTreeSet<String> {
+    let restores = view.operations().iter().filter(|operation| {
+        operation.kind() == OperationKind::Restore
+            && operation.request.release.is_none()
+            && operation.has_ended()
+            && now < operation.phase_since + PROBED_AFTER_RESTORE
+    });
+
+    let mut sites = BTreeSet::new();
+    for restore in restores {
+        let services = || view.services().iter();
+        for user in services().filter(|service| restore.restarts(service)) {
+            let concerned = services().filter(|service| {
+                user.is_of_same_application(service) && !service.usual_pages.is_empty()
+            });
+            sites.extend(concerned.map(|service| service.spec.name.clone()));
+        }
     }
     sites
 }

@@ -61,6 +61,7 @@ pub fn sites_to_probe(view: &View, now: Timestamp) -> BTreeSet<String> {
         .flat_map(|(service, _)| judging_sites(view, service).into_keys())
         .chain(probed_sites(view))
         .chain(moves::probed_sites(view, now))
+        .chain(moves::restored_sites(view, now))
         .collect()
 }
 

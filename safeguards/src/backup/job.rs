@@ -49,6 +49,13 @@ pub enum Action {
     ReadBack(Vec<u32>),
     /// Restores a backup.
     Restore(Restore),
+    /// Stores the result of a drill beside its backup, where it outlasts the cluster.
+    NoteDrill {
+        /// The whole ID of the backup.
+        backup_id: String,
+        /// Whether it has passed.
+        has_passed: bool,
+    },
 }
 
 /// The files of a volume, or of a [nested](super::nested) one.

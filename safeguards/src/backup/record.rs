@@ -34,6 +34,8 @@ pub struct Backup {
     pub is_incomplete: bool,
     /// The deployment that its files belong to, if that is known.
     pub provenance: Option<Provenance>,
+    /// Whether it has passed its last drill; `None` if it has had none.
+    pub passed_drill: Option<bool>,
 }
 
 impl Backup {

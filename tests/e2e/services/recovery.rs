@@ -64,7 +64,7 @@ impl Servers {
 }
 
 /// A service that does nothing with these mounts.
-fn idle(mounts: &str) -> String {
+pub(super) fn idle(mounts: &str) -> String {
     format!(
         "{{image: '{BUSYBOX}', init: true, command: sleep 9999, volumes: [{mounts}], \
          deploy: {{update_config: {{monitor: 100ms}}, restart_policy: {{delay: 100ms}}}}}}"

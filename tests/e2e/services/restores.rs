@@ -2,7 +2,7 @@
 
 use tests::cluster_registry::BUSYBOX;
 
-use super::recovery::Servers;
+use super::recovery::{Servers, idle};
 
 testkit::module_settings!(tier = release);
 
@@ -113,4 +113,105 @@ fn a_cluster_comes_back_from_a_copy_of_its_backups_by_its_own_advice() {
         .on("node2", "service exec s_db cat /d/1")
         .ok()
         .prints("run");
+}
+
+#[test]
+fn a_restore_names_the_backup_that_has_failed_its_drill_and_the_folder_that_is_missing() {
+    let Some(servers) = Servers::start(2) else {
+        return;
+    };
+    let host = servers.cluster.host();
+    let settings = host.write_file("conf/settings", "");
+    let folder = host.path("conf").display().to_string();
+    servers.on("node1", "cluster init").ok();
+    let file = format!(
+        "services: {{db: {}}}\nvolumes: {{data: {{x-backup: {{BACKUP, drill: {{check: 'grep good /d/row'}}}}}}}}",
+        idle(&format!("'data:/d', '{folder}:/conf:ro'"))
+    );
+    servers
+        .deploy("s", &file)
+        .refused(0, &["has no backup until"]);
+
+    let back_up = |row: &str| {
+        let write = format!("echo {row} >/d/row");
+        servers
+            .cluster
+            .on("node1", ["service", "exec", "s_db", "sh", "-c", &write])
+            .ok();
+        servers.back_up("s_data");
+        servers.on("node1", "volume drill s_data")
+    };
+    back_up("good").ok();
+    back_up("damaged").code(1);
+    let listed = servers.on("node1", "volume backups s_data --format {{.Drill}}");
+    listed.ok().prints("passed\nfailed");
+    servers
+        .on("node1", "cluster backup REPO")
+        .refused(0, &["the same disk"]);
+    servers
+        .on("node1", "volume restore --at latest s_data")
+        .refused(0, &["has failed its drill"]);
+
+    std::fs::remove_file(settings).unwrap();
+    std::fs::remove_dir(&folder).unwrap();
+    let restored = servers.on("node2", "cluster restore REPO --old-nodes forget");
+    let empty = format!("an empty folder in place of {folder}");
+    let restored = restored.refused(1, &["has failed its drill", &empty]);
+    servers
+        .on("node2", "doctor")
+        .code(1)
+        .has("its restored data may be bad");
+
+    let (_, advice) = restored
+        .stderr
+        .split_once("`minictl volume restore")
+        .unwrap();
+    let (arguments, _) = advice.split_once('`').unwrap();
+    servers
+        .on("node2", &format!("volume restore{arguments}"))
+        .ok();
+    servers
+        .on("node2", "service exec s_db cat /d/row")
+        .ok()
+        .prints("good");
+    assert!(!servers.on("node2", "doctor").stdout.contains("may be bad"));
+}
+
+#[test]
+fn the_newer_rows_of_an_old_worker_are_offered_to_the_restored_cluster() {
+    let Some(servers) = Servers::start(3) else {
+        return;
+    };
+    servers.on("node1", "cluster init").ok();
+    servers.join("node2", "node1");
+    let db = idle("'data:/d'").replace(
+        "deploy: {",
+        "deploy: {placement: {constraints: [node.hostname != node1]}, ",
+    );
+    servers.deploy(
+        "s",
+        &format!("services: {{db: {db}}}\nvolumes: {{data: {{x-backup: {{BACKUP}}}}}}"),
+    );
+    servers.back_up("s_data");
+    servers.on("node1", "cluster backup REPO").ok();
+    servers.on("node1", "service exec s_db touch /d/newer").ok();
+    servers.cluster.lab("kill", "node1").ok();
+
+    servers
+        .on("node3", "cluster restore REPO --old-nodes forget")
+        .ok();
+    servers
+        .on("node2", "cluster leave --force --without-volumes")
+        .ok();
+    servers.join("node2", "node3");
+    servers.cluster.eventually("the copy is offered", || {
+        servers
+            .on("node3", "doctor")
+            .stdout
+            .find("node2 may have changes that the volume lacks")
+    });
+    let found = servers
+        .cluster
+        .sh("node2", "find $MINI_DATA_ROOT -name newer");
+    found.ok().has("diverged");
 }

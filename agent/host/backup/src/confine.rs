@@ -68,7 +68,9 @@ impl Files {
         let (directories, access) = match &job.action {
             Action::Save(save) => (&save.sources[..], Access::Read),
             Action::Restore(restore) => (&restore.targets[..], Access::Write),
-            Action::Probe(_) | Action::List | Action::ReadBack(_) => (&[][..], Access::Read),
+            Action::Probe(_) | Action::List | Action::ReadBack(_) | Action::NoteDrill { .. } => {
+                (&[][..], Access::Read)
+            }
         };
         let name = job.repository.of.repository_name();
         Ok(Files {

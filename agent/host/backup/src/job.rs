@@ -4,7 +4,7 @@ use rustic_core::repofile::SnapshotFile;
 use rustic_core::{FileType, Id};
 use safeguards::backup::{
     Action, Backup, BackupSelector, History, Outcome, Report, Repository, RepositoryRequest,
-    choose, permit,
+    choose, doubt, permit,
 };
 
 use crate::error::Result;
@@ -14,7 +14,7 @@ use crate::repository::{Listing, Place};
 use crate::restore::restore;
 use crate::save::{LOCK_TIMEOUT, save};
 use crate::storage::path;
-use crate::{confine, writer};
+use crate::{confine, drills, writer};
 
 /// Confines this process and carries out a job. A process can call this once, and must have no
 /// other threads: `on_confined` is the place to start them.
@@ -56,7 +56,27 @@ fn read(place: &Place, job: &RepositoryRequest, held: &HeldLocks) -> Result<Repo
             )?;
             let repository = repository.expect("a repository that has a backup exists");
             restore(&repository, backup, snapshot, request)?;
-            Ok(Report::of(backup.clone()))
+            let name = job.repository.of.repository_name();
+            Ok(Report {
+                warnings: Vec::from_iter(doubt(backup, &listing.backups, name)),
+                ..Report::of(backup.clone())
+            })
+        }
+        (
+            Action::NoteDrill {
+                backup_id,
+                has_passed,
+            },
+            _,
+        ) => {
+            // A restored cluster only reads the backups of the old one.
+            let is_own = |backup: &&Backup| {
+                backup.id == *backup_id && backup.owner_id == job.repository.owner_id
+            };
+            if let Some(backup) = listing.backups.iter().find(is_own) {
+                drills::note(&*place.backend.storage, backup, *has_passed)?;
+            }
+            Ok(Report::default())
         }
         (Action::ReadBack(parts), repository) => {
             // A damaged file may be what hides the backups.

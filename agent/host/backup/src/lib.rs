@@ -13,6 +13,8 @@
 //!
 //! ```text
 //! writers/ID    the volume that may add backups
+//! drills/ID.passed, drills/ID.failed
+//!               the result of a backup's last drill
 //! needs-repair  a reader has found damage
 //! damaged/NAME  the files that a repair has taken out
 //! ```
@@ -22,6 +24,7 @@
 mod browse;
 mod confine;
 mod directory;
+mod drills;
 mod error;
 mod job;
 mod key;

@@ -1,7 +1,7 @@
 //! Reads a repository back, to find damage before a restore does. It changes nothing.
 
 use rustic_core::{FileType, Id};
-use safeguards::backup::{PARTS, Report, RepositoryRequest};
+use safeguards::backup::{Backup, PARTS, Report, RepositoryRequest};
 
 use crate::error::{Error, Result};
 use crate::repository::{Listing, Repository};
@@ -45,7 +45,15 @@ pub(crate) fn read_back(
     let own = complete
         .clone()
         .rfind(|backup| backup.owner_id == job.repository.owner_id);
+    let incomplete = listing.backups.iter().filter(|backup| backup.is_incomplete);
+    let warning = |backup: &Backup| {
+        format!(
+            "backup {} has lost files through earlier damage, and can't be restored",
+            backup.short_id()
+        )
+    };
     Ok(Report {
+        warnings: incomplete.map(warning).collect(),
         backups: own.or(complete.next_back()).cloned().into_iter().collect(),
         parts_read: parts.len() as u32,
         ..Report::default()

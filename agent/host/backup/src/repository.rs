@@ -180,8 +180,10 @@ impl Repository {
             });
         })?;
         snapshots.sort_by_cached_key(|snapshot| tags::describe(snapshot).order());
+        let mut backups: Vec<Backup> = snapshots.iter().map(tags::describe).collect();
+        crate::drills::read(&*self.backend.storage, &mut backups)?;
         Ok(Listing {
-            backups: snapshots.iter().map(tags::describe).collect(),
+            backups,
             snapshots,
             unreadable,
         })

@@ -18,7 +18,7 @@ use crate::repair::{repair_backups, repair_files};
 use crate::repository::{Listing, NEEDS_REPAIR, Place, Repository};
 use crate::source::{DATA, Source};
 use crate::survey::{Completeness, Survey};
-use crate::{tags, time, warnings, writer};
+use crate::{drills, tags, time, warnings, writer};
 
 /// How long a job waits for a lock that it can't do without.
 pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ pub(crate) fn save(
     };
     let lock = Lock::shared(&repository, held, LOCK_TIMEOUT)?;
     let listing = repository.listing()?;
-    become_writer(place, job, request, &listing.backups)?;
+    let earlier_writer = become_writer(place, job, request, &listing.backups)?;
     let was_damaged = prepare(&repository, &lock, &listing, job)?;
 
     let saved = upload(&repository, &listing, job, request)?;
@@ -61,6 +61,9 @@ pub(crate) fn save(
         report.warnings = repair_backups(&repository)?;
         if_there(repository.backend.storage.remove(NEEDS_REPAIR))?;
     }
+    report
+        .warnings
+        .extend(earlier_writer.and_then(|writer| offer(&listing.backups, &writer)));
     match expire(&repository, &lock, job, report.shrunk_from.as_ref()) {
         Err(locked @ Error::Locked(_)) => {
             let warning = format!("old backups stay until the next one, because {locked}");
@@ -72,12 +75,27 @@ pub(crate) fn save(
     Ok(report)
 }
 
+/// Names the last backup of the writer that was replaced. It may have changes that the new one
+/// lacks, and no restore by time finds it any more.
+fn offer(backups: &[Backup], earlier_writer: &str) -> Option<String> {
+    let last = backups
+        .iter()
+        .rfind(|backup| backup.owner_id == earlier_writer)?;
+    Some(format!(
+        "the last backup of the earlier writer is from {:.0} on {}; if that has newer data, restore it with `--backup {}`",
+        last.taken_at,
+        last.host,
+        last.short_id()
+    ))
+}
+
+/// Returns the ID of the writer until now, if that was another one.
 fn become_writer(
     place: &Place,
     job: &RepositoryRequest,
     request: &SaveRequest,
     backups: &[Backup],
-) -> Result<()> {
+) -> Result<Option<String>> {
     let storage = &*place.backend.storage;
     let current = writer::find(storage, backups, &job.repository.owner_id)?;
     permit(
@@ -88,7 +106,8 @@ fn become_writer(
         request.safety_override,
     )?;
     let takes_over = request.safety_override == Some(SafetyOverride::TakeOver);
-    writer::claim(storage, &job.repository.owner_id, takes_over)
+    writer::claim(storage, &job.repository.owner_id, takes_over)?;
+    Ok(current.filter(|writer| *writer != job.repository.owner_id))
 }
 
 /// Makes sure that the new backup builds on no damaged data, and lets it use the uploads of an
@@ -182,7 +201,10 @@ fn expire(
     own.retain(|backup| backup.owner_id == job.repository.owner_id);
     // The new backup, which always stays, is the last one that was read back.
     let drilled = job.repository.history.drilled.as_ref();
-    let proven: Vec<&str> = drilled.iter().map(|proof| &*proof.backup_id).collect();
+    let mut proven: Vec<&str> = drilled.iter().map(|proof| &*proof.backup_id).collect();
+    // If the last drill has failed, its backup stays, so that a restore can warn of the later ones.
+    let last_drilled = own.iter().rfind(|backup| backup.passed_drill.is_some());
+    proven.extend(last_drilled.map(|backup| &*backup.id));
     let now = Timestamp::from(SystemTime::now());
     let old = expired(&own, job.repository.destination.keep, &proven, full, now);
     if old.is_empty() {
@@ -191,6 +213,9 @@ fn expire(
     lock.make_exclusive(Duration::ZERO)?;
     let ids: Vec<_> = old.iter().map(|old| listing.snapshot(old).id).collect();
     repository.files.delete_snapshots(&ids)?;
+    for backup in &old {
+        drills::forget(&*repository.backend.storage, backup)?;
+    }
     let options = PruneOptions::default();
     // The plan reads every backup, and fails if one is not complete.
     let plan = repository.files.prune_plan(&options).map_err(|error| {

@@ -77,5 +77,6 @@ pub(crate) fn describe(snapshot: &SnapshotFile) -> Backup {
         mounts: values(MOUNT).map(PathBuf::from).collect(),
         is_incomplete: snapshot.tags.contains(REPAIRED),
         provenance: provenance(),
+        passed_drill: None,
     }
 }

@@ -104,7 +104,7 @@ impl Daemon {
                 Err(Status::failed_precondition(member.manager_error()))
             }
             Phase::Member(member) if !member.manager_error().is_empty() => Err(Status::failed_precondition(
-                format!("this manager stopped and is being restarted: {}", member.manager_error()),
+                format!("this manager has stopped: {}", member.manager_error()),
             )),
             Phase::Member(member) => member.manager().ok_or_else(|| {
                 if member.state().is_alone {

@@ -124,12 +124,12 @@ impl WorkerState {
 
     /// Reports the assignments that had to be left out.
     pub(crate) fn set_problems(&self, of_network: Vec<Problem>) {
-        self.replace_problems(of_network, |problem| problem.container.is_empty());
+        self.replace_problems(of_network, |problem| !is_of_host(problem));
     }
 
-    /// Reports what is wrong with the containers that are no tasks.
+    /// Reports what is wrong with the host, and with the containers that are no tasks.
     pub(crate) fn set_container_problems(&self, of_containers: Vec<Problem>) {
-        self.replace_problems(of_containers, |problem| !problem.container.is_empty());
+        self.replace_problems(of_containers, is_of_host);
     }
 
     fn replace_problems(&self, mut all: Vec<Problem>, is_replaced: fn(&Problem) -> bool) {
@@ -142,7 +142,7 @@ impl WorkerState {
                 .cloned(),
         );
         // The leader cuts a long report short, and the cluster's own problems matter more.
-        all.sort_by_key(|problem| !problem.container.is_empty());
+        all.sort_by_key(is_of_host);
 
         if known.all != all {
             known.number += 1;
@@ -261,4 +261,9 @@ impl Drop for Connected {
         // Another session may have begun already, and reports it.
         self.0.changed.notify_one();
     }
+}
+
+/// Whether a problem is of the host or its containers, and not of the node's assignments.
+fn is_of_host(problem: &Problem) -> bool {
+    !problem.container.is_empty() || !problem.kind_of_host.is_empty()
 }

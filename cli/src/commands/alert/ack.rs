@@ -46,6 +46,9 @@ pub(crate) fn ack(args: &AckArgs, invocation: &Invocation) -> Outcome {
             "Acknowledged for {time}: {subject} ({kind}): {cause}\n"
         ))?;
     }
+    console::print_stderr(
+        "Meanwhile, other problems of the same subject and kind may send no alert either.\n",
+    );
     Ok(0)
 }
 

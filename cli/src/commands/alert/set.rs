@@ -31,6 +31,14 @@ pub(crate) fn set(args: &SetArgs, invocation: &Invocation) -> Outcome {
     alerts::configure(&store, &settings)?;
 
     print("Alerts are on\n")?;
+    if store
+        .load()?
+        .is_some_and(|stored| stored.heartbeat.is_none())
+    {
+        console::warn(
+            "no alert is sent while the only server is down, or no manager leads; to hear of that, add --heartbeat URL",
+        );
+    }
     Ok(0)
 }
 

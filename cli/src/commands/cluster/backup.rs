@@ -78,7 +78,13 @@ pub(crate) fn backup(args: &Args, invocation: &Invocation) -> Outcome {
             ))?;
         }
         None if args.now || safety_override.is_some() => {}
-        None => return write_file(&client, args.output.as_deref().unwrap_or(Path::new("-"))),
+        None => {
+            write_file(&client, args.output.as_deref().unwrap_or(Path::new("-")))?;
+            warn(
+                "a backup file has neither the data of volumes nor the images that were built for the cluster; --repo includes those images",
+            );
+            return Ok(0);
+        }
     }
     let mut code = back_up_now(&client, safety_override)?;
     if code == 0 && safety_override == Some(SafetyOverride::TakeOver) {
@@ -91,6 +97,23 @@ pub(crate) fn backup(args: &Args, invocation: &Invocation) -> Outcome {
 /// A restore of the cluster could not bring these back.
 fn warn_of_volumes_without_backups(client: &Client) -> Result<(), Failure> {
     let mut volumes = cluster_volumes::list(client)?;
+    // An anonymous volume may be in the backups of the one that it is mounted in.
+    let unprotected: Vec<&str> = volumes
+        .iter()
+        .filter(|volume| {
+            !volume.has_backups
+                && !volume.users.is_empty()
+                && !cluster_volumes::is_anonymous(volume)
+        })
+        .map(|volume| &*volume.name)
+        .collect();
+    if !unprotected.is_empty() {
+        warn(&format!(
+            "no backup has the data of these volumes, because they have no `x-backup`: {}",
+            unprotected.join(", ")
+        ));
+    }
+
     volumes.retain(|volume| volume.has_backups && volume.backup_ms == 0);
     for volume in volumes.iter().filter(|volume| volume.problems.is_empty()) {
         warn(&format!(
@@ -162,12 +185,13 @@ fn write_file(client: &Client, output: &Path) -> Outcome {
             ));
         }
         fetch(client, &mut io::stdout().lock())?;
-        return Ok(0);
+    } else {
+        let failed =
+            |error: io::Error| Failure::new(format!("write {}: {error}", output.display()));
+        let mut draft = Draft::new(output).map_err(failed)?;
+        fetch(client, &mut *draft)?;
+        draft.publish(Durable::Yes).map_err(failed)?;
     }
-    let failed = |error: io::Error| Failure::new(format!("write {}: {error}", output.display()));
-    let mut draft = Draft::new(output).map_err(failed)?;
-    fetch(client, &mut *draft)?;
-    draft.publish(Durable::Yes).map_err(failed)?;
     print_error("the backup contains the cluster's keys: keep it in a safe place");
     Ok(0)
 }

@@ -96,13 +96,22 @@ pub(crate) fn init(args: Args, invocation: &Invocation) -> Outcome {
     made.warnings.iter().for_each(|warning| warn(warning));
     if args.force_new_cluster {
         print_error(OLD_TASKS_WARNING);
+        warn(OTHER_LOGS_WARNING);
+        warn(TAKE_OVER_WARNING);
     }
     Ok(0)
 }
 
+/// The warning after a cluster was forced: this manager may have been behind the others.
+const OTHER_LOGS_WARNING: &str = "changes that only the other managers have received are missing here, and those managers delete them when they reconnect; \
+     if you may need them, copy their data roots before you start them";
+
 /// The warning after a cluster was forced or restored: other nodes may still run old tasks.
 pub(super) const OLD_TASKS_WARNING: &str = "warning: nodes that do not reconnect by themselves keep running their old tasks, next to the tasks that replace them: \
      see `minictl node ls`, and run `minictl cluster leave --force` on the nodes that stay Down";
+
+/// The warning after a cluster was forced or restored: it is another writer of backups.
+pub(super) const TAKE_OVER_WARNING: &str = "if the cluster has scheduled backups of its own, those end until you run `minictl cluster backup --take-over`";
 
 /// Creates a cluster on the daemon, or opens the one that it has created for itself.
 pub(crate) fn create_cluster(

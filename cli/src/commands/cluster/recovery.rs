@@ -8,21 +8,17 @@ use std::time::{Duration, Instant};
 use api::v1::{ListServicesRequest, ListTasksRequest, ServiceView, VolumeSummary};
 use client::Client;
 use console::instant::{age, time};
-use model::http::Site;
 use model::reason::sentences;
 use model::{Health, Task, TaskState};
 use spec::Timestamp;
 
-use crate::cluster_volumes;
 use crate::failure::{Failure, Outcome, print};
+use crate::{cluster_volumes, restored_sites};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long it waits while nothing is being restored or started.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// How long it waits for sites. Probes confirm nothing in the first minute of a task.
-const SITE_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Prints each volume that is back. Returns when all services run and their sites answer, or when
 /// the rest needs a person.
@@ -58,7 +54,8 @@ pub(super) fn follow(client: &Client) -> Outcome {
         }
         services.retain(|service| !service.converged);
         if services.is_empty() && volumes.iter().all(is_settled) {
-            wait_for_sites(client)?;
+            refuse_doubted(&volumes)?;
+            restored_sites::wait_for_all(client)?;
             print(&format!("All services are back ({count})\n"))?;
             return Ok(0);
         }
@@ -71,66 +68,20 @@ pub(super) fn follow(client: &Client) -> Outcome {
     }
 }
 
-/// Waits until each site answers as it did before the backup.
-fn wait_for_sites(client: &Client) -> Result<(), Failure> {
-    let began = Instant::now();
-    let mut has_told = false;
-    loop {
-        let services = services(client)?;
-        let awaited: Vec<AwaitedSite> = services.iter().flat_map(awaited_sites).collect();
-        let Some(first) = awaited.first() else {
-            return Ok(());
-        };
-
-        if awaited.iter().all(|site| site.is_broken) || began.elapsed() > SITE_TIMEOUT {
-            let mut lines = vec![
-                "the cluster is restored, but these sites don't answer as they did:".to_owned(),
-            ];
-            for AwaitedSite { name, service, .. } in awaited {
-                lines.push(format!("  {name}: see `minictl why {service}`"));
-            }
-            return Err(Failure::new(lines.join("\n")));
-        }
-        if began.elapsed() > IDLE_TIMEOUT && !std::mem::replace(&mut has_told, true) {
-            print(&format!("Waiting for {} to answer as it did\n", first.name))?;
-        }
-        sleep(POLL_INTERVAL);
+/// Fails if the data of a volume has come from a backup that a drill speaks against.
+fn refuse_doubted(volumes: &[VolumeSummary]) -> Result<(), Failure> {
+    let doubted = volumes.iter().filter(|volume| volume.is_doubted);
+    let lines: Vec<String> = doubted
+        .flat_map(|volume| &volume.problems)
+        .map(|problem| format!("\n  {problem}"))
+        .collect();
+    if lines.is_empty() {
+        return Ok(());
     }
-}
-
-/// A site that had a working front page, and doesn't show that yet.
-struct AwaitedSite {
-    name: String,
-    service: String,
-    /// Whether several probes have confirmed that.
-    is_broken: bool,
-}
-
-fn awaited_sites(view: &ServiceView) -> Vec<AwaitedSite> {
-    let Some(service) = &view.service else {
-        return Vec::new();
-    };
-    if view.wanted == 0 || service.suspension.is_some() || service.maintenance.is_some() {
-        return Vec::new();
-    }
-
-    let mut awaited = Vec::new();
-    for site in Site::served(&service.spec) {
-        let name = site.name();
-        let usual = service.usual_pages.get(&name);
-        let state = view.sites.iter().find(|state| state.site == name);
-        if site.rules.options.probe_interval().is_some()
-            && usual.is_some_and(|usual| !usual.page.is_error())
-            && !state.is_some_and(|state| state.answers)
-        {
-            awaited.push(AwaitedSite {
-                name,
-                service: service.spec.name.clone(),
-                is_broken: state.is_some_and(|state| state.is_broken),
-            });
-        }
-    }
-    awaited
+    Err(Failure::new(format!(
+        "the cluster is restored and its services run, but:{}",
+        lines.concat()
+    )))
 }
 
 fn is_back(volume: &VolumeSummary) -> bool {
@@ -185,7 +136,7 @@ fn unfinished(volumes: &[VolumeSummary], services: &[ServiceView]) -> Failure {
     let mut lines = vec!["the cluster is restored, but this is not back yet:".to_owned()];
     let awaited = volumes
         .iter()
-        .filter(|volume| volume.awaits_restore || volume.is_ahead_of_code);
+        .filter(|volume| volume.awaits_restore || volume.is_ahead_of_code || volume.is_doubted);
     let problems = awaited.flat_map(|volume| &volume.problems);
     lines.extend(problems.map(|problem| format!("  {problem}")));
     for view in services {

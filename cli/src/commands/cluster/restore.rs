@@ -8,7 +8,7 @@ use console::instant::{age, time};
 use console::{print_error, warn};
 use safeguards::backup::{Backup, LATEST};
 
-use super::init::{AddressArgs, OLD_TASKS_WARNING, init_message};
+use super::init::{AddressArgs, OLD_TASKS_WARNING, TAKE_OVER_WARNING, init_message};
 use super::recovery;
 use super::repository::RepositoryArgs;
 use crate::backups::ChoiceArgs;
@@ -101,6 +101,8 @@ pub(crate) fn restore(args: &Args, invocation: &Invocation) -> Outcome {
         print(
             "\nThis cluster only reads the backups of the old one. If that is gone for good, run `minictl cluster backup --take-over`.\n",
         )?;
+    } else {
+        warn(TAKE_OVER_WARNING);
     }
     Ok(code)
 }

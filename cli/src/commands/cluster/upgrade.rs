@@ -51,6 +51,11 @@ pub(crate) fn upgrade(args: &Args, invocation: &Invocation) -> Outcome {
         .plan()
         .map_err(|error| format!("{}\nNothing was changed.", chain(&error)))?;
     print(&format!("The plan:\n{plan}"))?;
+    if args.package.is_some() {
+        console::warn(
+            "when the last manager is upgraded, only a backup may lead back to this version; `minictl cluster backup` makes one",
+        );
+    }
     if args.dry_run {
         return Ok(0);
     }

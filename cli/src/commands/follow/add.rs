@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use console::warn;
 use follow::{Error, Remote, Source, Store, Trust};
+use model::MountKind;
 use model::following::{Follower, FollowerSpec, PreviewSpec, Repository};
 use orchestrator::following::note_check;
 use orchestrator::following::previews::deploys_differently;
@@ -16,6 +17,7 @@ use registries::reference::Reference;
 use super::check::names_in_use;
 use super::now::{Request, check_and_report};
 use crate::arguments::follow::{AddArgs, PreviewArgs};
+use crate::cluster_volumes;
 use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
@@ -117,10 +119,32 @@ fn check_change(
 }
 
 fn check_data_source(stack: &str, store: &Store) -> Result<(), Failure> {
-    if store.client().find_stack(stack)?.is_none() {
+    let Some(view) = store.client().find_stack(stack)? else {
         return Err(Failure::new(format!(
             "--data-from: stack {stack} doesn't exist; see `minictl stack ls`"
         )));
+    };
+
+    let mut uncopied = Vec::new();
+    for service in view
+        .services
+        .iter()
+        .filter_map(|view| view.service.as_ref())
+    {
+        let mounts = service.spec.task.container.mounts.iter();
+        let written = mounts.filter(|mount| mount.kind() == MountKind::Bind && !mount.read_only);
+        uncopied.extend(written.filter_map(|mount| mount.local_source()));
+    }
+    let mut anonymous = cluster_volumes::list(store.client())?;
+    anonymous.retain(|volume| {
+        volume.name.starts_with(&format!("{stack}_")) && cluster_volumes::is_anonymous(volume)
+    });
+    uncopied.extend(anonymous.into_iter().map(|volume| volume.name));
+    if !uncopied.is_empty() {
+        warn(&format!(
+            "previews only get a copy of named volumes and of what is mounted inside those, so they may lack {}",
+            uncopied.join(", ")
+        ));
     }
     warn(&format!(
         "anybody who can push such a branch can read all data of {stack}, and so can the visitors of a preview if its code lets them"

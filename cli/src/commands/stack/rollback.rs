@@ -115,7 +115,8 @@ pub(crate) fn confirm_losses(
         text.push_str(&format!("  volume {volume} {loss}\n"));
     }
     text.push_str("Those writes are kept in a snapshot: see `minictl volume snapshots`. Other data stays as it is.\n");
-    text.push_str("The restored data lacks what a program such as Redis had only in memory, unless `x-snapshot` has made it save that.\n");
+    text.push_str(crate::backups::ONLY_IN_MEMORY);
+    text.push('\n');
     text.push_str("If a disk has no room for a copy of its volume, that volume's other snapshots from before releases are removed.");
 
     if data.yes {

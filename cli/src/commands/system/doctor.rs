@@ -62,6 +62,7 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
             Ok(mut of_cluster) => {
                 if invocation.is_local() {
                     leave_out_own_containers(&mut of_cluster, &client)?;
+                    merge_own_disk(&mut list, &mut of_cluster, &client)?;
                 }
                 list.extend(of_cluster);
                 mark_acknowledged(&mut list, &client);
@@ -76,12 +77,41 @@ fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
     Ok((list, daemon))
 }
 
-/// Removes what this node has reported of its containers. The host's own list is more recent.
+/// Removes what this node has reported of its host and its containers. The host's own list is more
+/// recent.
 fn leave_out_own_containers(list: &mut Vec<Problem>, client: &Client) -> Result<(), Failure> {
-    let is_of_container = |problem: &Problem| matches!(problem.subject, Subject::Container(_));
-    if list.iter().any(is_of_container) {
+    let is_of_host = |problem: &Problem| {
+        matches!(problem.subject, Subject::Container(_)) || problem.kind.is_only_seen_by_host()
+    };
+    if list.iter().any(is_of_host) {
         let node_id = client.host()?.node_id;
-        list.retain(|problem| !(is_of_container(problem) && problem.concerns(&node_id)));
+        list.retain(|problem| !(is_of_host(problem) && problem.concerns(&node_id)));
+    }
+    Ok(())
+}
+
+/// Makes one problem of what this host and its cluster say about the same disk. The host knows the
+/// path and the remedy, and the node's problem is the one that alerts have.
+fn merge_own_disk(
+    of_host: &mut Vec<Problem>,
+    of_cluster: &mut [Problem],
+    client: &Client,
+) -> Result<(), Failure> {
+    let Some(index) = of_host
+        .iter()
+        .position(|problem| problem.kind == Kind::Disk)
+    else {
+        return Ok(());
+    };
+
+    let node_id = client.host()?.node_id;
+    let is_same = |problem: &&mut Problem| {
+        problem.kind == Kind::Disk && problem.subject.id() == Some(&node_id)
+    };
+    if let Some(of_node) = of_cluster.iter_mut().find(is_same) {
+        let own = of_host.remove(index);
+        of_node.cause = format!("{}: {}", own.cause, of_node.cause);
+        of_node.advice = own.advice;
     }
     Ok(())
 }

@@ -25,6 +25,10 @@ pub(crate) fn back_up(args: &BackupArgs, invocation: &Invocation) -> Outcome {
     let engine = invocation.engine()?;
     engine.volumes().get(name)?;
     let group = args.repository.group(&engine, name, &invocation.caller)?;
+    for warning in engine.backups().left_out_of(&group)? {
+        console::warn(&warning);
+    }
+
     let done = engine.backups().back_up(
         &group,
         args.safety_override.given(),

@@ -24,7 +24,7 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         Some(_) => Some(invocation.client()?),
         None => args.repository.managers(&args.volume, invocation)?,
     };
-    let (what, taken_at) = if let Some(client) = managers {
+    if let Some(client) = managers {
         let node = args.repository.scope.node.as_ref();
         let request = VolumeRequest {
             to: args.to.clone().unwrap_or_default(),
@@ -40,7 +40,8 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         let done = cluster::run(&client, &request)?;
         done.show_reruns()?;
         let what = format!("{} on {}", done.volumes.join(", "), done.node);
-        (what, done.operation.taken_at.unwrap_or_default())
+        announce(&what, done.operation.taken_at.unwrap_or_default())?;
+        crate::restored_sites::wait_after(&client, &done.operation)?;
     } else {
         args.repository
             .refuse_restore_behind_managers(&args.volume, invocation)?;
@@ -49,22 +50,31 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         let names: Vec<String> = restore.volumes().iter().map(shown_name).collect();
         let volume = &restore.volumes()[0];
         let replaced = engine.copies().provenance(volume)?;
-        let taken_at = engine.copies().restore(&restore)?;
+        let restored = engine.copies().restore(&restore)?;
+        for warning in restored.reports.iter().flat_map(|report| &report.warnings) {
+            warn(warning);
+        }
+        let taken_at = restored.taken_at;
         if let Some(restored) = engine.copies().provenance(volume)?
             && Some(&restored) != replaced.as_ref()
         {
             print(&format!("The data is from deployment {restored}\n"))?;
         }
         name_later_jobs(&engine, volume, taken_at)?;
-        (names.join(", "), taken_at)
-    };
+        announce(&names.join(", "), taken_at)?;
+    }
+    Ok(0)
+}
+
+fn announce(what: &str, taken_at: spec::Timestamp) -> Result<(), Failure> {
     print(&format!(
         "Restored {what} as of {} ({} ago)\n",
         time(taken_at),
         age(taken_at)
     ))?;
     print("Files that were replaced are kept: see `minictl volume snapshots`\n")?;
-    Ok(0)
+    console::print_stderr(&format!("{}\n", crate::backups::ONLY_IN_MEMORY));
+    Ok(())
 }
 
 /// Names the jobs of a project whose work a restored volume may lack.

@@ -39,6 +39,9 @@ pub struct StoredBackup {
     /// The deployment that its files belong to, if that is known.
     #[prost(message, optional, tag = "40")]
     pub provenance: Option<StoredProvenance>,
+    /// Whether it has passed its last drill; `None` if it has had none.
+    #[prost(bool, optional, tag = "10")]
+    pub passed_drill: Option<bool>,
 }
 
 /// The stored form of [`History`].
@@ -263,6 +266,7 @@ impl From<Backup> for StoredBackup {
             number: backup.number,
             is_incomplete: backup.is_incomplete,
             provenance: backup.provenance.map(Into::into),
+            passed_drill: backup.passed_drill,
         }
     }
 }
@@ -280,6 +284,7 @@ impl From<StoredBackup> for Backup {
             number: stored.number,
             is_incomplete: stored.is_incomplete,
             provenance: stored.provenance.map(Into::into),
+            passed_drill: stored.passed_drill,
         }
     }
 }

@@ -86,6 +86,10 @@ pub struct Volume {
     /// The warnings about deployments and jobs that its last failover or restore has undone.
     #[prost(string, repeated, tag = "40")]
     pub undone: Vec<String>,
+    /// What the drills say against the backup that the managers have restored by themselves. It
+    /// ends with the next restore, or when a drill passes.
+    #[prost(string, optional, tag = "41")]
+    pub doubt: Option<String>,
 }
 
 /// What a restored cluster knows about a volume of the cluster that it was restored from.

@@ -7,7 +7,7 @@ use safeguards::backup::{BackupJob, SafetyOverride};
 use spec::Timestamp;
 
 use super::backups::{BackupResult, StoredBackup};
-use crate::Meta;
+use crate::{Meta, Service};
 
 /// What a person or the managers want done.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
@@ -215,6 +215,9 @@ pub struct VolumeOperation {
     /// `taken_at` is the earliest of these.
     #[prost(btree_map = "string, message", tag = "17")]
     pub restored_to: BTreeMap<String, Timestamp>,
+    /// What the drills say against these backups, by the ID of the volume.
+    #[prost(btree_map = "string, string", tag = "19")]
+    pub doubts: BTreeMap<String, String>,
     /// The names of the jobs that have to complete again before it ends.
     #[prost(string, repeated, tag = "40")]
     pub reruns: Vec<String>,
@@ -305,6 +308,13 @@ impl VolumeOperation {
     /// Returns the kind of the operation.
     pub fn kind(&self) -> OperationKind {
         self.request.kind()
+    }
+
+    /// Whether it stops tasks of this service, and starts them again.
+    pub fn restarts(&self, service: &Service) -> bool {
+        self.slots
+            .iter()
+            .any(|slot| slot.service == service.spec.name)
     }
 
     /// Returns the job of a volume's backups that it carries out, if any.

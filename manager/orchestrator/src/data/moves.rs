@@ -72,7 +72,12 @@ pub fn move_slot(
     };
     let slot_name = format!("{name}.{slot}");
     let mut written = mounts(view, service, &service.spec.task, slot);
-    written.retain(|mount| mount.access != DataAccess::Reader);
+    // A reader follows its writer. But data on a node that was removed can only be given up.
+    let is_gone = |mount: &DataMount| {
+        let claim = own_claim(view, service, slot, &mount.source);
+        claim.is_some_and(|claim| view.nodes().get(&claim.node_id).is_none())
+    };
+    written.retain(|mount| mount.access != DataAccess::Reader || is_gone(mount));
     let has_claim = written
         .iter()
         .any(|mount| own_claim(view, service, slot, &mount.source).is_some());

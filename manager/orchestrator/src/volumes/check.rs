@@ -1,5 +1,6 @@
 //! Refuses policies and leases that could not be kept.
 
+use std::path::Path;
 use std::time::Duration;
 
 use model::volume::{BackupPolicy, LEASE, ReplicationPolicy};
@@ -119,13 +120,56 @@ pub(crate) fn check(
     }
     for mount in &spec.task.container.mounts {
         directory(view, mount)?;
+        warnings.extend(unpaused_writer(view, mount));
     }
+    warnings.extend(first_backups(view, spec));
     let missed = left_out(&declared_mounts(&spec.task.container.mounts), |name| {
         let policy = spec.volumes.iter().find(|policy| policy.source == name)?;
         Some(&policy.backup.as_ref()?.without[..])
     });
     warnings.extend(missed.map(|mounts| mounts.to_string()));
     Ok(())
+}
+
+/// Says that a volume which gets backups with this spec has none yet.
+fn first_backups(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let known = view.services().named(&spec.name);
+    let had_backups = |source: &String| {
+        let mut policies = known.iter().flat_map(|known| &known.spec.volumes);
+        policies.any(|policy| policy.source == *source && policy.backup.is_some())
+            || view
+                .volumes_named(source)
+                .any(|volume| volume.backups.last_good.is_some())
+    };
+
+    spec.volumes
+        .iter()
+        .filter(|policy| policy.backup.is_some() && !has_placeholder(&policy.source) && !had_backups(&policy.source))
+        .map(|policy| {
+            format!(
+                "volume {0} has no backup until its schedule makes one; `minictl volume backup {0}` does that at once",
+                policy.source
+            )
+        })
+        .collect()
+}
+
+/// Names a service that writes to a directory above one that has backups. Only the containers that
+/// mount the directory itself are paused for those.
+fn unpaused_writer(view: &View, mount: &MountSpec) -> Option<String> {
+    mount.directory_volume.as_ref()?;
+    let directory = Path::new(&mount.source);
+
+    view.services().iter().find_map(|other| {
+        let above = other.spec.task.container.mounts.iter().find(|above| {
+            let is_written = above.kind() == MountKind::Bind && !above.read_only;
+            is_written && directory != Path::new(&above.source) && directory.starts_with(&above.source)
+        })?;
+        Some(format!(
+            "service {} mounts {}, and is not paused while {} is backed up; mount that read-only, or mount only the directory",
+            other.spec.name, above.source, mount.source
+        ))
+    })
 }
 
 /// Why a cluster can't back itself up as it was asked to.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::obstacle::StepError;
 use super::start::{self, TASK_TIMEOUT};
 use crate::service::rerun::UndoneJobs;
-use model::OperationKind::{Backup, Failover, Move, Restore};
+use model::OperationKind::{Backup, Drill, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
 use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, LocalCopies};
 use model::{DataClaim, Service, StepReport, TaskState, Volume, VolumeOperation};
@@ -118,6 +118,11 @@ impl<'a> Step<'a> {
                 let instant = result.backup.as_ref().map(|backup| backup.taken_at);
                 let entry = instant.map(|taken_at| (result.volume_id.clone(), taken_at));
                 self.operation.restored_to.extend(entry);
+                if let Some(doubt) = result.warnings.first() {
+                    self.operation
+                        .doubts
+                        .insert(result.volume_id.clone(), doubt.clone());
+                }
             }
         }
         match phase {
@@ -333,7 +338,8 @@ impl<'a> Step<'a> {
             since: self.now,
             group: self.known.volume_ids.clone(),
             copied_at: match self.known.kind() {
-                Restore => None,
+                // What a node that was away has may be newer than what the operator has restored.
+                Restore if is_up(self.view, &self.known.from) => None,
                 _ => self.operation.taken_at,
             },
             never_used: false,
@@ -372,6 +378,11 @@ impl<'a> Step<'a> {
             volume.possible_nodes.clear();
             volume.lost_at = None;
             volume.left_behind = false;
+            if known.kind() == Restore {
+                // The operator who asks for a restore gets a warning instead.
+                let is_unasked = volume.inheritance() == Inheritance::AwaitsRestore;
+                volume.doubt = known.doubts.get(&volume.id).filter(|_| is_unasked).cloned();
+            }
             volume.set_inheritance(Inheritance::None);
             for former in volume
                 .former_nodes
@@ -394,6 +405,9 @@ impl<'a> Step<'a> {
                 })
             }));
         }
+        self.operation
+            .warnings
+            .extend(known.doubts.values().cloned());
         self.undo_jobs();
         self.retry_users();
         self.enter(Start);
@@ -494,6 +508,9 @@ impl<'a> Step<'a> {
             let volume = &mut self.volumes[index];
             if self.known.kind() == Backup && history.last_good != volume.backups.last_good {
                 volume.backup_mark = volume.on(&self.known.to).and_then(LocalCopies::last_mark);
+            }
+            if self.known.kind() == Drill && self.operation.error.is_empty() {
+                volume.doubt = None;
             }
             volume.backups = BackupHistory::new(volume.backups.to.clone(), history);
         }

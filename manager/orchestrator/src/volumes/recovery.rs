@@ -108,8 +108,16 @@ pub fn recover(view: &View, rest: DataWithoutBackups) -> (Vec<Change>, Vec<Strin
             }
         }
 
-        if !is_dispensable && data::is_active(view, claim) {
-            let slot = format!("{}.{}", claim.service_name, claim.slot);
+        if claim.state() == ClaimState::Tentative || !data::is_active(view, claim) {
+            continue;
+        }
+        let slot = format!("{}.{}", claim.service_name, claim.slot);
+        if is_dispensable {
+            let source = &claim.source;
+            warnings.push(format!(
+                "{slot} starts with an empty {source}, which its backups leave out"
+            ));
+        } else {
             lost.entry(slot).or_default().push(&claim.source);
         }
     }
@@ -126,10 +134,38 @@ pub fn recover(view: &View, rest: DataWithoutBackups) -> (Vec<Change>, Vec<Strin
         }
     }));
 
+    warnings.extend(unclaimed_volumes(view, &restored));
+
     let undone = rerun::undo_all(view, &emptied);
     changes.extend(undone.changes);
     warnings.extend(undone.warnings);
     (changes, warnings)
+}
+
+/// Names the volumes that are mounted, but that no slot waits for, such as those of global
+/// services.
+fn unclaimed_volumes(view: &View, restored: &[&Volume]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for service in view.services().iter() {
+        for mount in &service.spec.task.container.mounts {
+            let name = &mount.source;
+            let had_files = named(view, name)
+                .iter()
+                .any(|volume| !volume.is_stored_elsewhere());
+            // The files of a project are in the backup of the cluster.
+            if had_files
+                && mount.files.is_none()
+                && view.claims_to(name).next().is_none()
+                && restored.iter().all(|volume| volume.name != *name)
+            {
+                let service = &service.spec.name;
+                warnings.push(format!(
+                    "{service} starts with an empty {name}, which has no backups"
+                ));
+            }
+        }
+    }
+    warnings
 }
 
 /// Returns the volumes that are restored, and a warning for each that has to wait for its service.

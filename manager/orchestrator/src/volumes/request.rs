@@ -8,6 +8,7 @@ use model::OperationKind::{
 };
 use model::volume::BackupAccess;
 use model::{Node, Volume, VolumeOperation, VolumeRequest};
+use safeguards::backup::Location;
 use spec::Timestamp;
 use store::{Change, View};
 
@@ -239,6 +240,9 @@ pub(super) fn plan<'a>(
         })),
         Snapshot => {}
     }
+    if kind.relocates() && to != group.node_id {
+        warnings.extend(left_behind(view, policies, &group, to));
+    }
     let reuses_volumes = kind == Failover && group.was_on(view, to);
     Ok(VolumeOperation {
         reuses_volumes: reuses_volumes || keeps_volumes,
@@ -260,6 +264,34 @@ pub(super) fn plan<'a>(
         warnings,
         ..VolumeOperation::default()
     })
+}
+
+/// Names the backups and snapshots that stay on the node of a group when that goes `to` another.
+fn left_behind(view: &View, policies: &Policies<'_>, group: &Group<'_>, to: &str) -> Vec<String> {
+    let from = node_name(view, group.node_id);
+    let to = node_name(view, to);
+
+    let mut warnings = Vec::new();
+    for volume in group.volumes.iter().filter(|_| is_up(view, group.node_id)) {
+        let name = &volume.name;
+        if let Some(policy) = policies.backup(volume)
+            && let Ok(Location::Directory(directory)) = Location::parse(&policy.to)
+        {
+            warnings.push(format!(
+                "the backups of volume {name} are in {} on {from}; unless {to} mounts the same directory, copy them there",
+                directory.display()
+            ));
+        }
+        if volume
+            .on(group.node_id)
+            .is_some_and(|holding| !holding.snapshots.is_empty())
+        {
+            warnings.push(format!(
+                "the snapshots of volume {name} stay on {from}, so a rollback with data needs that node"
+            ));
+        }
+    }
+    warnings
 }
 
 /// Whether a move only takes the files of a volume out of a project's folder. That is all it can do

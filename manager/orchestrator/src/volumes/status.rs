@@ -271,6 +271,9 @@ fn of_policies(
         return obstacle.map(problem).into_iter().collect();
     }
     let mut problems = Vec::new();
+    problems.extend(volume.doubt.iter().map(|doubt| {
+        format!("its restored data may be bad: {doubt}; to keep it, repair it, back it up, and run `minictl volume drill {}`", volume.name)
+    }));
     if let Some(policy) = policies.backup(volume)
         && policy.to == volume.backups.to
     {

@@ -128,10 +128,14 @@ fn only_data_that_was_given_up_loses_its_claim_when_all_nodes_are_lost() {
         let view = after(&view, &changes);
         let sources: Vec<&str> = view.claims().iter().map(|claim| &*claim.source).collect();
         assert_eq!(sources, claimed);
+        let [left_out, without_backups] = &warnings[..] else {
+            panic!("{warnings:?}")
+        };
         assert!(
-            warnings.len() == 1 && warnings[0].starts_with(words),
-            "{warnings:?}"
+            left_out.starts_with("db.1 starts with an empty cache"),
+            "{left_out}"
         );
+        assert!(without_backups.starts_with(words), "{without_backups}");
         let data = view.volumes().get("data").unwrap();
         assert_eq!(data.inheritance(), Inheritance::AwaitsRestore);
 

@@ -24,11 +24,20 @@ pub enum OldNodes {
 /// Makes a state that of a new cluster. Returns the warnings for the person who restores it.
 pub fn inherit(state: &mut State, old_nodes: OldNodes) -> Result<Vec<String>, Status> {
     apply(state, succession(state)?)?;
+    let mut warnings = Vec::new();
+    if state
+        .alerting()
+        .is_some_and(|alerting| alerting.interval_ms > 0)
+    {
+        warnings.push("this cluster calls the webhook and the heartbeat URL of the old one, so it can hide an outage of that; if the old one still runs, run `minictl alert off` here".to_owned());
+    }
+
     let OldNodes::Forget(rest) = old_nodes else {
-        return Ok(Vec::new());
+        return Ok(warnings);
     };
     apply(state, volumes::unreported(state, now()))?;
-    let (changes, warnings) = volumes::recover(state, rest);
+    let (changes, about_data) = volumes::recover(state, rest);
+    warnings.extend(about_data);
     apply(state, changes)?;
     let nodes: Vec<_> = state.nodes().iter().cloned().collect();
     for node in nodes {

@@ -161,7 +161,7 @@ impl Problems {
             text: known.entry.to_string(),
             services: known.services.clone(),
             of_ingress: known.entry.kind == Kind::Site,
-            container: String::new(),
+            ..api::v1::Problem::default()
         };
         self.reports_of(node_id).map(show).collect()
     }
@@ -235,15 +235,22 @@ impl OfNode {
     }
 }
 
-/// Returns what the nodes have reported of containers that are no tasks.
+/// Returns what the nodes have reported of their hosts, and of containers that are no tasks.
 fn of_containers(view: &View, manager: &Manager) -> Vec<Problem> {
     let mut found = Vec::new();
     for (node_id, report) in manager.sessions().problems() {
-        if !report.container.is_empty()
-            && let Some(node) = view.nodes().get(&node_id)
-            && node.status.state() == NodeState::Ready
-            && !node.pending
+        let node = view.nodes().get(&node_id);
+        let Some(node) =
+            node.filter(|node| node.status.state() == NodeState::Ready && !node.pending)
+        else {
+            continue;
+        };
+
+        if let Some(kind) =
+            Kind::named(&report.kind_of_host).filter(|kind| kind.is_only_seen_by_host())
         {
+            found.push(Problem::new(node_subject(node), kind, report.text));
+        } else if !report.container.is_empty() {
             // With its own ID in front, a node can't pose as the subject of another problem.
             let id = format!("{node_id}/{}", report.container);
             let subject = Subject::Container(Object::new(&id, &report.container));
@@ -271,7 +278,7 @@ fn of_ready_nodes(view: &View, manager: &Manager) -> Vec<OfNode> {
         let Some(node) = ready(&node_id).filter(|node| !node.pending) else {
             continue;
         };
-        if !report.container.is_empty() {
+        if !report.container.is_empty() || !report.kind_of_host.is_empty() {
             continue;
         }
         let kind = if report.of_ingress {

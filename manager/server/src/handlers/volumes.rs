@@ -210,6 +210,7 @@ fn summary(view: &View, policies: &Policies<'_>, volume: &Volume) -> VolumeSumma
             .map(|operation| operation.id.clone())
             .unwrap_or_default(),
         is_ahead_of_code: volumes::ahead_of_code(view, volume).is_some(),
+        is_doubted: volume.doubt.is_some(),
         undone: if is_recent {
             volume.undone.clone()
         } else {

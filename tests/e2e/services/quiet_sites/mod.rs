@@ -16,8 +16,7 @@ const FUNCTIONS: &str = r#"
 for entry in json.load(sys.stdin): print(entry["Subject"], entry["Cause"], entry["Advice"])' >../list || true
         [ $(wc -l <../list) = 1 ] && grep -F "$1" ../list || { cat ../list; false; }
     }
-    # Three probes after the first interval teach the usual page, which nothing shows.
-    let_it_learn() { eventually prints 'last answered' story; sleep 15; }
+    let_it_learn() { eventually prints 'it usually has status 200' story; }
 "#;
 
 /// `visit` is the only visitor, and judges each incident before mini is asked.
@@ -94,7 +93,7 @@ fn a_database_that_is_frozen_or_down_is_one_problem() {
         prints 'it needs service shop_db' story
         minictl compose run --rm -T db mv /data/lost /data/ib_logfile0; minictl restart db; is_repaired
 
-        minictl compose stop db; eventually has_problem 'it needs service shop_db, which is stopped'"#,
+        minictl compose stop db; eventually has_problem 'shop_db it is stopped'"#,
     );
 }
 
@@ -171,6 +170,20 @@ fn a_restore_fails_if_a_site_is_not_what_it_was() {
 }
 
 #[test]
+fn the_restore_of_a_volume_waits_for_its_sites() {
+    let Some(cluster) = cluster(1, 1) else { return };
+    let script = r#"
+        minictl volume snapshot --name good shop_pages
+        in_web 'rm index.html'; minictl volume snapshot --name bad shop_pages
+
+        refuses "these sites don't answer as they did" minictl volume restore shop_pages bad
+        prints 404 curl -s http://127.0.0.1:8080/; prints down minictl site ls
+        minictl volume restore shop_pages good
+        prints '<html>' curl -s http://127.0.0.1:8080/; prints up minictl site ls --format '{{.Status}}'"#;
+    in_shop(&cluster, "node1", &format!("{FUNCTIONS}{FILES}{script}"));
+}
+
+#[test]
 fn without_a_webhook_the_heartbeat_stops_while_a_site_is_broken() {
     let Some(cluster) = cluster(1, 1) else { return };
     let monitor = webhook(cluster.host(), cluster.command("node1", "python3"));
@@ -206,4 +219,71 @@ fn small_posts_over_http2_get_the_maintenance_page() {
         eventually post
         for _ in $(seq 50); do prints Soon post; done"#;
     in_shop(&cluster, "node1", script);
+}
+
+#[test]
+fn a_full_disk_is_one_problem() {
+    let Some(cluster) = cluster(1, 0) else { return };
+    let script = r#"
+        . ./.env; volumes=$MINI_DATA_ROOT/volumes; mkdir -p $volumes; mount -t tmpfs -o size=16m none $volumes
+        minictl service create -q --init --update-monitor 100ms --name db --mount src=rows,dst=/d $IMAGE \
+            sh -c 'while echo row >/d/next; do sleep 0.2; rm /d/next; sync; [ ! -e /d/end ] || exit 1; done; exit 1'
+        code 1 cat /dev/zero >$volumes/_filler; touch $volumes/rows/_data/end
+        eventually has_problem 'service db:'; grep 'is full' ../list
+
+        rm $volumes/_filler $volumes/rows/_data/end; eventually minictl doctor
+        minictl service rm db; eventually minictl volume rm rows; umount $volumes"#;
+    in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));
+}
+
+#[test]
+fn a_stuck_task_and_those_that_wait_for_it_are_one_problem() {
+    let Some(cluster) = cluster(1, 0) else { return };
+    let script = r#"
+        cat >compose.yaml <<'END'
+x-idle: &idle {image: $IMAGE, init: true, command: httpd -f}
+services:
+  db: {<<: *idle, deploy: {placement: {constraints: [node.labels.disk == ssd]}}}
+  api: {<<: *idle, depends_on: [db]}
+  web: {<<: *idle, depends_on: [api], ports: [{target: 80, published: 8080, mode: http}]}
+END
+        minictl stack up -d shop
+        for _ in 1 2 3 4 5 6; do curl -s -m 3 http://127.0.0.1:8080/ || true; done
+        eventually has_problem 'no suitable node'; grep '^service shop_db' ../list
+        minictl node update --label-add disk=ssd node1
+        eventually curl -s -m 3 http://127.0.0.1:8080/; eventually minictl doctor"#;
+    in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));
+}
+
+/// Its front page needs no database, and without its settings it offers an installer.
+#[test]
+fn a_quiet_gitea_with_an_empty_volume_is_a_problem() {
+    let Some(mut cluster) = Cluster::start(1, 0) else {
+        return;
+    };
+    cluster
+        .registry(&["node1"])
+        .push("databases", "1", &version("1"));
+    let variables = format!(
+        "PROGRAMS={}/usr:/usr:ro\nGITEA={}",
+        set_up("wordpress"),
+        set_up("conda gitea 1.25.5")
+    );
+    cluster
+        .host()
+        .write_file("shop/compose.yaml", include_str!("gitea.yaml"));
+    cluster.host().write_file("shop/.env", variables);
+
+    let script = r#"
+        visit() { curl -sSL http://127.0.0.1:8080/; }
+        change() { minictl compose exec -T web sh -ec "$1"; minictl restart web; }
+        minictl up -d --wait
+        change 'mkdir -p /data/custom/conf; cp /tmp/app.ini /data/custom/conf/'
+        let_it_learn; minictl doctor; prints 'Sign In' visit
+
+        minictl compose exec -T web sh -c 'mkdir /data/lost; mv /data/custom /data/data /data/lost; kill 1' || true
+        eventually has_problem 'shows an installer'; prints Installation visit
+        change 'rm -rf /data/custom /data/data; mv /data/lost/* /data'
+        prints 'Sign In' visit; eventually minictl doctor"#;
+    in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));
 }

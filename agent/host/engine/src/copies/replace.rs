@@ -41,11 +41,11 @@ pub struct Activation {
 
 impl Copies<'_> {
     /// Replaces the files of volumes, or creates the volumes. What they had is kept as a snapshot.
-    /// Returns the instant that they show now.
+    /// Returns what they show now.
     ///
     /// # Errors
     /// A container runs with one of them, or a source is missing or damaged. Nothing has changed.
-    pub fn restore(&self, restore: &Restore) -> Result<Timestamp> {
+    pub fn restore(&self, restore: &Restore) -> Result<RestoredData> {
         let volumes = restore.volumes();
         drop(self.require_stopped("restore", &volumes)?);
         let (drafts, fetched) = self.fetch(restore)?;
@@ -73,7 +73,7 @@ impl Copies<'_> {
             json::remove(&mark)?;
             json::sync_parent(&mark)?;
         }
-        Ok(fetched.taken_at)
+        Ok(fetched)
     }
 
     /// Keeps containers from starting with a volume that the caller is filling, even after a

@@ -1,7 +1,7 @@
 //! Fetches the files that a restore puts in place of those of some volumes.
 
 use mirror::{Mirror, Pass};
-use safeguards::backup::{Action, Backup, BackupSelector};
+use safeguards::backup::{Action, BackupSelector, Report};
 use safeguards::provenance::Provenance;
 use spec::Timestamp;
 use sys::files::Durable;
@@ -51,8 +51,8 @@ pub struct Download {
 pub struct RestoredData {
     /// The instant; of several, the earliest.
     pub taken_at: Timestamp,
-    /// The backup of each [`Download`].
-    pub backups: Vec<Backup>,
+    /// The backup of each [`Download`], with what its drills say against it as a warning.
+    pub reports: Vec<Report>,
 }
 
 /// The fetched files of each volume, with their provenance.
@@ -89,7 +89,7 @@ impl Restore {
 impl Copies<'_> {
     /// Returns a draft for each of [`Restore::volumes`].
     pub(super) fn fetch(&self, restore: &Restore) -> Result<(Vec<Draft>, RestoredData)> {
-        let mut backups = Vec::new();
+        let mut reports = Vec::new();
         let (drafts, taken_at) = match restore {
             Restore::Copies {
                 targets,
@@ -107,8 +107,9 @@ impl Copies<'_> {
                 ignores_mounts,
             } => {
                 let drafts;
-                (drafts, backups) = self.download(downloads, wanted, *ignores_mounts)?;
-                let instants = backups.iter().map(|backup| backup.taken_at);
+                (drafts, reports) = self.download(downloads, wanted, *ignores_mounts)?;
+                let backups = reports.iter().flat_map(|report| &report.backups);
+                let instants = backups.map(|backup| backup.taken_at);
                 (drafts, instants.min().unwrap_or_default())
             }
         };
@@ -123,7 +124,7 @@ impl Copies<'_> {
             crash::mark(&draft.directory)?;
             described.push(draft);
         }
-        Ok((described, RestoredData { taken_at, backups }))
+        Ok((described, RestoredData { taken_at, reports }))
     }
 
     fn copy_live(&self, targets: &[Volume], sources: &[Volume]) -> Result<(Drafts, Timestamp)> {
@@ -175,9 +176,9 @@ impl Copies<'_> {
         downloads: &[Download],
         wanted: &BackupSelector,
         ignores_mounts: bool,
-    ) -> Result<(Drafts, Vec<Backup>)> {
+    ) -> Result<(Drafts, Vec<Report>)> {
         let mut drafts = Vec::new();
-        let mut backups: Vec<Backup> = Vec::new();
+        let mut reports: Vec<Report> = Vec::new();
         for download in downloads {
             let nested = download.nested.iter();
             let nested = nested.map(|nested| (nested.path.as_path(), &nested.volume));
@@ -189,7 +190,7 @@ impl Copies<'_> {
                 parts.push(draft);
             }
             let request = safeguards::backup::Restore {
-                wanted: match backups.first() {
+                wanted: match reports.first().and_then(|report| report.backups.first()) {
                     Some(first) if *wanted != BackupSelector::OfWriter => {
                         BackupSelector::Instant(first.taken_at)
                     }
@@ -210,8 +211,8 @@ impl Copies<'_> {
                 .last()
                 .and_then(|backup| backup.provenance.as_ref());
             drafts.extend(parts.into_iter().map(|draft| (draft, provenance.cloned())));
-            backups.extend(report.backups);
+            reports.push(report);
         }
-        Ok((drafts, backups))
+        Ok((drafts, reports))
     }
 }

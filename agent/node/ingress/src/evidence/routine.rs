@@ -143,10 +143,11 @@ impl Routine {
 
     fn send_if_due(self: &Arc<Self>) {
         let mut history = lock(&self.history);
+        let is_watched = self.target.counters.evidence.is_watched();
         // The release that has brought such a task probes it already.
         if history.is_open
             || self.backend.evidence.is_on_probation()
-            || Instant::now() < history.due_at
+            || !history.is_due(Instant::now(), is_watched)
         {
             return;
         }
@@ -219,6 +220,8 @@ struct History {
     confirmations: usize,
     /// The next pause while the page fails.
     backoff: Duration,
+    /// When the last result has come.
+    noted_at: Instant,
     due_at: Instant,
     is_open: bool,
 }
@@ -232,12 +235,19 @@ impl History {
             is_provisional: false,
             confirmations: 0,
             backoff: CONFIRMATION_PAUSE,
+            noted_at: now,
             due_at: now,
             is_open: false,
         }
     }
 
+    /// `is_watched` says that the managers wait for results, after a release or a restore.
+    fn is_due(&self, now: Instant, is_watched: bool) -> bool {
+        now >= self.due_at || (is_watched && now >= self.noted_at + CONFIRMATION_PAUSE)
+    }
+
     fn note(&mut self, page: Page, now: Instant) {
+        self.noted_at = now;
         let recent = &mut self.probes.recent;
         if self.is_provisional {
             recent.clear();

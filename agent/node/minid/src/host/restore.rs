@@ -30,6 +30,26 @@ pub(super) struct Prepared {
     warnings: Vec<String>,
 }
 
+/// Names the paths that services only read, and that this host lacks. No backup has those, and a
+/// task would get an empty folder in their place.
+fn missing_folders(state: &State) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for service in state.services().iter() {
+        for mount in &service.spec.task.container.mounts {
+            let is_created =
+                mount.kind() == model::MountKind::Bind && mount.read_only && mount.create_source;
+            if is_created && !std::path::Path::new(&mount.source).exists() {
+                warnings.push(format!(
+                    "{name} starts with an empty folder in place of {}, which this host lacks; put its files there, and run `minictl service update --force {name}`",
+                    mount.source,
+                    name = service.spec.name
+                ));
+            }
+        }
+    }
+    warnings
+}
+
 impl Host {
     /// Gets the state from a repository or from the `file`. Nothing changes yet but this host's
     /// images, so a caller can give up.
@@ -75,6 +95,9 @@ impl Host {
         };
 
         let mut warnings = backup::inherit(&mut state, old_nodes)?;
+        if old_nodes != OldNodes::Keep || own_node.is_some() {
+            warnings.extend(missing_folders(&state));
+        }
         if was_closed && own_node.is_none() && request.old_nodes() == Requested::ForgetIfSilent {
             warnings.push(UNKNOWN_OLD_SERVER.to_owned());
         }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use engine::{Engine, ErrorKind, MountKind, Record};
@@ -118,11 +119,44 @@ pub(super) fn require_existing(
             (Some(problem), Err(error)) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(missing(path.clone(), problem, format!("mkdir -p {path}")));
             }
+            (Some(_), Ok(_)) if lacks_its_disk(Path::new(&path)) => {
+                return Err(Failure::Invalid(format!(
+                    "{path} is empty on {node}, because the disk that /etc/fstab has for it is not mounted; run `mount {path}` there"
+                )));
+            }
             // The engine reports other errors.
             _ => {}
         }
     }
     Ok(())
+}
+
+/// Whether a directory is only the empty mount point of a disk that is missing.
+fn lacks_its_disk(directory: &Path) -> bool {
+    let device = |path: &Path| Some(path.metadata().ok()?.dev());
+    let is_empty = || {
+        directory
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_none())
+    };
+
+    device(directory) == directory.parent().and_then(device)
+        && is_empty()
+        && std::fs::read_to_string("/etc/fstab").is_ok_and(|table| has_disk_for(&table, directory))
+}
+
+/// Reads a table in the format of fstab(5). A bind mount can be on the disk of its mount point.
+fn has_disk_for(table: &str, directory: &Path) -> bool {
+    table.lines().any(
+        |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+            [source, target, _, options, ..] => {
+                !source.starts_with('#')
+                    && Path::new(target) == directory
+                    && !options.contains("bind")
+            }
+            _ => false,
+        },
+    )
 }
 
 /// The paths in a container of the anonymous volumes that its slot keeps.

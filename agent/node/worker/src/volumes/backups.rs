@@ -7,7 +7,7 @@ use engine::copies::{
 };
 use model::volume::{BackupAccess, BackupResult, StepOrder};
 use model::{OperationKind, StepReport};
-use safeguards::backup::{History, Outcome, PARTS, Report};
+use safeguards::backup::{History, Outcome, PARTS};
 
 use super::state::{Volumes, local};
 use crate::failure::Failure;
@@ -165,10 +165,7 @@ fn restore(
         .stage(&restore, &Place::Staged(order.operation.clone()))
     {
         Ok(fetched) => {
-            let outcomes = fetched
-                .backups
-                .into_iter()
-                .map(|backup| Ok(Report::of(backup)));
+            let outcomes = fetched.reports.into_iter().map(Ok);
             Ok(StepReport {
                 taken_at: Some(fetched.taken_at),
                 ..report(&sources, outcomes.collect())

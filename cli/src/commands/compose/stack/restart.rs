@@ -27,6 +27,15 @@ pub(super) fn restart(args: RestartArgs, stack: &Stack, source: &ProjectSource) 
     });
     check_dependencies(stack, &services)?;
 
+    if services
+        .iter()
+        .any(|service| !service.spec.task.container.read_only)
+    {
+        console::print_stderr(
+            "The containers are replaced, so their files outside volumes are lost.\n",
+        );
+    }
+
     let verb = if no_deps {
         Verb::RestartAlone
     } else {

@@ -2,14 +2,46 @@
 
 use std::collections::BTreeSet;
 
-use diagnosis::Problem;
-use model::{Health, Service, TaskState, short_name};
+use diagnosis::{Kind, Problem, Subject};
+use model::{Health, Node, Service, TaskState, short_name};
 use store::View;
 
 /// Makes the consequences in the list of a cluster a part of their causes.
 pub(crate) fn attribute(view: &View, problems: &mut [Problem]) {
     diagnosis::attribute_to_dependencies(problems, |id| lost_dependencies(view, id));
     diagnosis::attribute_to_nodes(problems);
+}
+
+/// Makes one problem of all that the list of a node says about its disk. If that takes no more
+/// files, it affects the services that have tasks or data there.
+pub(super) fn merge_disk_problems(view: &View, node: &Node, problems: &mut [Problem]) {
+    let is_of_disk = |problem: &&mut Problem| {
+        problem.kind == Kind::Disk && matches!(problem.subject, Subject::Node(_))
+    };
+    let mut of_disk = problems.iter_mut().filter(is_of_disk);
+    let Some(first) = of_disk.next() else {
+        return;
+    };
+
+    for other in of_disk {
+        other.kind = Kind::Detail;
+        // A forecast is of no use once it has come true.
+        if node.disk_fault().is_none() {
+            first.cause += &format!("; {}", other.cause);
+        }
+    }
+
+    if node.disk_fault().is_some() {
+        let mut ids: BTreeSet<&String> = view
+            .tasks_on(&node.id)
+            .map(|task| &task.service_id)
+            .collect();
+        // On a single server, any task that is new waits for this node.
+        if view.nodes().len() == 1 {
+            ids.extend(view.services().iter().map(|service| &service.id));
+        }
+        first.affects = ids.into_iter().cloned().collect();
+    }
 }
 
 /// Returns the IDs of the services that one needs, directly or through others, and that have no

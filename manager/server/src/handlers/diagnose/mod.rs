@@ -122,6 +122,7 @@ pub(super) fn of_node(
     let findings = manager.dispatcher().findings().latest();
     let own = findings.of_nodes.get(&node.id).into_iter().flatten();
     problems.extend(own.map(|finding| finding.about(node_subject(node))));
+    causes::merge_disk_problems(view, node, &mut problems);
     problems
 }
 

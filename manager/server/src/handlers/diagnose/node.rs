@@ -21,7 +21,8 @@ pub(super) fn check(
     now: Timestamp,
 ) -> Vec<Problem> {
     let mut problems = Vec::new();
-    if let Some(problem) = absence(view, node, live, now) {
+    if let Some(mut problem) = absence(view, node, live, now) {
+        problem.cause.extend(lost_writes(view, node));
         problems.push(problem);
     }
     let is_nearly_full =
@@ -39,6 +40,24 @@ pub(super) fn check(
         problems.push(diagnosis::memory::problem(node_subject(node)).affecting(services));
     }
     problems
+}
+
+/// Returns a sentence for each volume that has gone on without the last writes of a lost node.
+fn lost_writes(view: &View, node: &Node) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for volume in view.volumes().iter() {
+        let mut former = volume.former_nodes.iter();
+        if let Some(time) = volume.rewound_to
+            && volume.is_live_on(&node.id)
+            && former.any(|former| former.name == node.description.hostname)
+        {
+            sentences.push(format!(
+                ". Volume {} is now on {}, and lacks the writes after {time:.0}",
+                volume.name, volume.node_name
+            ));
+        }
+    }
+    sentences
 }
 
 fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<Problem> {

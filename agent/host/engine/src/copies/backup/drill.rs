@@ -93,9 +93,33 @@ impl Backups<'_> {
             report = Some(outcome?);
             removed?;
         }
-        report.ok_or_else(|| {
+        let report = report.ok_or_else(|| {
             failure("no current container of its own service writes to it; start that service, or finish its update")
-        })
+        })?;
+        self.note_result(&volumes[0], &report, true, guard)?;
+        Ok(report)
+    }
+
+    /// Stores the result of a drill beside the backup that it has `restored`.
+    fn note_result(
+        &self,
+        of: &BackupTarget,
+        restored: &Report,
+        has_passed: bool,
+        guard: &JobGuard,
+    ) -> Result<(), Failure> {
+        for backup in &restored.backups {
+            let backup_id = backup.id.clone();
+            self.run_job(
+                of,
+                Action::NoteDrill {
+                    backup_id,
+                    has_passed,
+                },
+                guard,
+            )?;
+        }
+        Ok(())
     }
 
     fn try_out(
@@ -137,12 +161,27 @@ impl Backups<'_> {
         Containers::new(self.base).start(copy.id(), Stdio::Detached)?;
 
         let caveat = self.caveat(first, &report)?;
-        trial.pass(check).map_err(|failed| match &caveat {
-            Some(caveat) => failure(format!("{failed}; {caveat}")),
-            None => failed,
-        })?;
-        report.warnings.extend(caveat);
-        Ok(report)
+        let Err(mut failed) = trial.pass(check) else {
+            // The restore has warned of an earlier drill, which this one replaces.
+            report.warnings = Vec::from_iter(caveat);
+            let health = original.record.health.as_ref();
+            if first.plan.drill.check.is_none() && health.and_then(HealthCheck::command).is_none() {
+                report.warnings.push(format!(
+                    "the drill has only shown that the container runs for {SETTLE_TIME:?}; give it a `check` that reads the data"
+                ));
+            }
+            return Ok(report);
+        };
+
+        if failed.cause != Cause::Cancelled {
+            let unnoted = self.note_result(first, &report, false, guard).err();
+            let unnoted =
+                unnoted.map(|why| format!("that can't be noted beside the backup: {why}"));
+            for addition in caveat.into_iter().chain(unnoted) {
+                failed.message += &format!("; {addition}");
+            }
+        }
+        Err(failed)
     }
 
     /// Says what a drill can't show, if the volume has had a deployment since the restored backup.

@@ -1,6 +1,7 @@
 //! Runs the process that works on a repository, until it ends or is cancelled.
 
 use std::io::{self, Read, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
@@ -9,8 +10,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use safeguards::backup::{
-    Action, BackupSubject, Cause, Destination, Directory, Failure, History, Outcome, Plan,
-    Repository, RepositoryRequest,
+    Action, BackupSubject, Cause, Destination, Directory, Failure, History, Location, Outcome,
+    Plan, Repository, RepositoryRequest,
 };
 use sys::debug_log::Logged;
 use sys::error::chain;
@@ -244,6 +245,24 @@ impl Backups<'_> {
         self.outcome_of(job, &JobGuard::wait(self.base, &[], cancellation)?)
     }
 
+    /// A backup on the disk of its data is lost with that. So is one in the empty mount point of a
+    /// disk that is missing.
+    fn same_disk_warning(&self, job: &RepositoryRequest) -> Option<String> {
+        let (Action::Save(_), Ok(Location::Directory(directory))) =
+            (&job.action, Location::parse(&job.repository.destination.to))
+        else {
+            return None;
+        };
+
+        let device = |path: &Path| Some(path.metadata().ok()?.dev());
+        (device(&directory)? == device(&self.base.layout.volumes())?).then(|| {
+            format!(
+                "{} is on the same disk as the data, so both are lost with that; mount another disk there, or use S3",
+                directory.display()
+            )
+        })
+    }
+
     fn outcome_of(&self, job: &RepositoryRequest, guard: &JobGuard) -> Outcome {
         let in_repository = |failure: Failure| {
             let repository = job
@@ -258,7 +277,11 @@ impl Backups<'_> {
         let output = self.output_of(job, guard);
         let output = output.map_err(|error| failed(chain(&error)))?;
         match serde_json::from_slice::<Outcome>(&output.stdout) {
-            Ok(outcome) => outcome.map_err(in_repository),
+            Ok(outcome) => {
+                let mut report = outcome.map_err(in_repository)?;
+                report.warnings.extend(self.same_disk_warning(job));
+                Ok(report)
+            }
             Err(_) => {
                 guard.check()?;
                 let said = String::from_utf8_lossy(&output.stderr).replace('\n', " ");

@@ -6,13 +6,16 @@ use std::time::{Duration, Instant};
 
 use safeguards::backup::{Action, Failure, Outcome, Report, SafetyOverride, SaveRequest};
 use safeguards::provenance::Provenance;
+use spec::mount::is_system_path;
 use sys::error::chain;
 
 use super::job::{BackupTarget, Cancellation, JobGuard, POLL_INTERVAL, directory};
+use crate::container::Containers;
 use crate::copies::capture::{Capture, CaptureTiming};
 use crate::copies::handle::{Backups, Copies};
 use crate::copies::store::{Place, now, refusal};
 use crate::error::{Error, ErrorKind, Result};
+use crate::record::{MountKind, Record};
 use crate::state::lock::Lock;
 use crate::volume::{Volume, Volumes};
 
@@ -210,6 +213,40 @@ impl Backups<'_> {
             safety_override,
         };
         self.run_job(of, Action::Save(request), guard)
+    }
+
+    /// Names the mounts to which the containers of a `group` write, and that its backups lack.
+    pub fn left_out_of(&self, group: &[BackupTarget]) -> Result<Vec<String>> {
+        let volumes: Vec<&Volume> = group
+            .iter()
+            .flat_map(BackupTarget::parts)
+            .map(|(_, volume)| volume)
+            .collect();
+        let is_writer = |record: &Record| volumes.iter().any(|volume| volume.is_written_by(record));
+
+        let mut warnings = Vec::new();
+        for container in Containers::new(self.base).list_where(is_writer)? {
+            for mount in container
+                .record
+                .mounts
+                .iter()
+                .filter(|mount| !mount.read_only)
+            {
+                let has_data = match &mount.kind {
+                    MountKind::Volume { .. } => true,
+                    MountKind::Bind { source, .. } => source.is_dir() && !is_system_path(source),
+                    MountKind::Tmpfs { .. } | MountKind::Image { .. } => false,
+                };
+                if has_data && volumes.iter().all(|volume| volume.part_in(mount).is_none()) {
+                    warnings.push(format!(
+                        "this backup lacks what container {} writes to {}; to include that, mount a named volume there",
+                        container.name(),
+                        mount.target.display()
+                    ));
+                }
+            }
+        }
+        Ok(warnings)
     }
 
     /// Lists the backups of all volumes that have had the name of this one.
