@@ -42,6 +42,13 @@ pub fn doubt(backup: &Backup, backups: &[Backup], volume: &str) -> Option<String
     )
 }
 
+/// Returns the warning for the restore of a backup that has had no drill.
+pub fn undrilled(backup: &Backup) -> Option<String> {
+    let id = backup.short_id();
+    let warning = || format!("backup {id} has had no drill, so check the restored data yourself");
+    backup.passed_drill.is_none().then(warning)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

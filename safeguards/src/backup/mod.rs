@@ -22,7 +22,7 @@ mod subject;
 
 pub use coverage::{Content, Nested, UncoveredMounts, WrittenMount, left_out, nested};
 pub use destination::{BackupError, Destination, Keys, Location};
-pub use doubt::doubt;
+pub use doubt::{doubt, undrilled};
 pub use history::{Attempt, BackupJob, BackupProblem, Drill, History, PARTS, Plan, Verification};
 pub use job::{Action, Directory, Repository, RepositoryRequest, Restore, SaveRequest};
 pub use ownership::{BackupSelector, LATEST, choose, owner_id, permit};

@@ -141,10 +141,14 @@ fn a_restore_names_the_backup_that_has_failed_its_drill_and_the_folder_that_is_m
         servers.back_up("s_data");
         servers.on("node1", "volume drill s_data")
     };
+    servers.back_up("s_data");
+    servers
+        .on("node1", "volume restore --at latest s_data")
+        .refused(0, &["has had no drill"]);
     back_up("good").ok();
     back_up("damaged").code(1);
     let listed = servers.on("node1", "volume backups s_data --format {{.Drill}}");
-    listed.ok().prints("passed\nfailed");
+    listed.ok().prints("-\npassed\nfailed");
     servers
         .on("node1", "cluster backup REPO")
         .refused(0, &["the same disk"]);

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use model::{OperationKind, VolumeRequest};
 use project::labels;
 use remote::Caller;
-use safeguards::backup::BackupSelector;
+use safeguards::backup::{BackupSelector, undrilled};
 
 use super::cluster;
 use super::repository::existing_or_new;
@@ -51,8 +51,11 @@ pub(crate) fn restore(args: &RestoreArgs, invocation: &Invocation) -> Outcome {
         let volume = &restore.volumes()[0];
         let replaced = engine.copies().provenance(volume)?;
         let restored = engine.copies().restore(&restore)?;
-        for warning in restored.reports.iter().flat_map(|report| &report.warnings) {
-            warn(warning);
+        for report in &restored.reports {
+            let doubt = report.warnings.first().cloned();
+            if let Some(warning) = doubt.or_else(|| undrilled(report.backups.first()?)) {
+                warn(&warning);
+            }
         }
         let taken_at = restored.taken_at;
         if let Some(restored) = engine.copies().provenance(volume)?

@@ -83,7 +83,8 @@ pub struct Volume {
     /// restored from. A node leaves the list with its first report that says otherwise.
     #[prost(string, repeated, tag = "21")]
     pub possible_nodes: Vec<String>,
-    /// The warnings about deployments and jobs that its last failover or restore has undone.
+    /// The warnings of its last failover or restore: the deployments and jobs that this has undone,
+    /// and a backup that has had no drill.
     #[prost(string, repeated, tag = "40")]
     pub undone: Vec<String>,
     /// What the drills say against the backup that the managers have restored by themselves. It

@@ -218,6 +218,9 @@ pub struct VolumeOperation {
     /// What the drills say against these backups, by the ID of the volume.
     #[prost(btree_map = "string, string", tag = "19")]
     pub doubts: BTreeMap<String, String>,
+    /// The warnings about the other backups that have passed no drill, by the ID of the volume.
+    #[prost(btree_map = "string, string", tag = "20")]
+    pub undrilled: BTreeMap<String, String>,
     /// The names of the jobs that have to complete again before it ends.
     #[prost(string, repeated, tag = "40")]
     pub reruns: Vec<String>,

@@ -7,8 +7,9 @@ use super::start::{self, TASK_TIMEOUT};
 use crate::service::rerun::UndoneJobs;
 use model::OperationKind::{Backup, Drill, Failover, Move, Restore};
 use model::OperationPhase::{self, Activate, Copy, Ended, Finish, Prepare, Start, Stop};
-use model::volume::{BackupHistory, Direction, FormerNode, Inheritance, LocalCopies};
+use model::volume::{BackupHistory, BackupResult, Direction, FormerNode, Inheritance, LocalCopies};
 use model::{DataClaim, Service, StepReport, TaskState, Volume, VolumeOperation};
+use safeguards::backup::undrilled;
 use safeguards::backup::{Cause, Failure, History, Report};
 use spec::Timestamp;
 use store::{Change, View};
@@ -118,11 +119,7 @@ impl<'a> Step<'a> {
                 let instant = result.backup.as_ref().map(|backup| backup.taken_at);
                 let entry = instant.map(|taken_at| (result.volume_id.clone(), taken_at));
                 self.operation.restored_to.extend(entry);
-                if let Some(doubt) = result.warnings.first() {
-                    self.operation
-                        .doubts
-                        .insert(result.volume_id.clone(), doubt.clone());
-                }
+                self.note_drills(result);
             }
         }
         match phase {
@@ -405,9 +402,13 @@ impl<'a> Step<'a> {
                 })
             }));
         }
-        self.operation
-            .warnings
-            .extend(known.doubts.values().cloned());
+        self.operation.warnings.extend(
+            known
+                .doubts
+                .values()
+                .chain(known.undrilled.values())
+                .cloned(),
+        );
         self.undo_jobs();
         self.retry_users();
         self.enter(Start);
@@ -415,6 +416,17 @@ impl<'a> Step<'a> {
     }
 
     /// Lets the jobs run again whose work the new files lack, or names them.
+    /// Keeps what the drills say about a backup that was downloaded.
+    fn note_drills(&mut self, result: &BackupResult) {
+        let id = result.volume_id.clone();
+        let backup = result.backup.clone().map(Into::into);
+        if let Some(doubt) = result.warnings.first() {
+            self.operation.doubts.insert(id, doubt.clone());
+        } else if let Some(warning) = backup.as_ref().and_then(undrilled) {
+            self.operation.undrilled.insert(id, warning);
+        }
+    }
+
     fn undo_jobs(&mut self) {
         // A rollback returns the code together with its data.
         let undone = if self.known.kind() == Move || self.known.request.release.is_some() {
@@ -425,6 +437,9 @@ impl<'a> Step<'a> {
 
         for volume in &mut self.volumes {
             volume.undone.clone_from(&undone.warnings);
+            volume
+                .undone
+                .extend(self.known.undrilled.get(&volume.id).cloned());
         }
         self.others.extend(undone.changes);
         self.operation.reruns = undone.reruns;
