@@ -21,7 +21,7 @@ const ROUNDS_PER_HOST_CHECK: u32 = 10;
 /// Runs for as long as the daemon lives.
 pub(crate) async fn report_problems(daemon: Daemon) {
     let mut is_host_well = true;
-    for round in 1.. {
+    for round in (1..=ROUNDS_PER_HOST_CHECK).cycle() {
         sleep(INTERVAL).await;
         let Phase::Member(member) = daemon.phase() else {
             continue;
@@ -29,7 +29,7 @@ pub(crate) async fn report_problems(daemon: Daemon) {
 
         // After a failure, the last report stays: an empty one would say that all is well.
         let config = work::config(daemon.options());
-        let with_host = !is_host_well || round % ROUNDS_PER_HOST_CHECK == 0;
+        let with_host = !is_host_well || round == ROUNDS_PER_HOST_CHECK;
         match spawn_blocking(move || check(config, with_host)).await {
             Ok(Ok(problems)) => {
                 is_host_well = problems
