@@ -17,12 +17,11 @@
 //! probe keys PATH         prints the answer of an SSH agent that is asked for its keys
 //! probe notify MESSAGE    sends a message to `NOTIFY_SOCKET`
 //! probe caller PORT       tells each caller its address, over TCP and UDP
-//! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as
-//! MANNER says: graceful or abrupt probe flood ADDRESS KIND COUNT   makes so many connections at
-//! once that say `noise`, `http` (in the clear), `hello` (the start
+//! probe serve PORT MANNER [WHO]   answers HTTP with `WHO CALLER PATH`; told to end it does so as MANNER says: graceful or abrupt
+//! probe flood ADDRESS KIND COUNT   makes so many connections at once that say `noise`, `http` (in the clear), `hello` (the start
 //!                         of a TLS handshake) or nothing (`silent`: they stay for two seconds), prints how many it made
-//! probe ask TARGET...     asks at each `tcp/ADDRESS:PORT` or `udp/ADDRESS:PORT`, prints what comes
-//! of it ```
+//! probe ask TARGET...     asks at each `tcp/ADDRESS:PORT` or `udp/ADDRESS:PORT`, prints what comes of it
+//! ```
 
 mod ask;
 mod flood;
