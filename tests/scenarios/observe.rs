@@ -161,17 +161,19 @@ impl Lab {
                 && listed.iter().any(|row| {
                     row["Name"] == name.as_str() && text(&row["Replicas"]).contains("/0")
                 });
+            let has_own_problem = problems.iter().any(|line| line.starts_with(&subject));
             let mut verdicts = vec![
-                (
-                    "doctor",
-                    problems.iter().any(|line| line.starts_with(&subject)),
-                ),
+                ("doctor", has_own_problem),
                 ("metrics", has_alerts(&metrics, &name)),
             ];
-            // `why` also fails for what is only stopped.
-            if !is_stopped {
-                verdicts.push(("why", self.cluster.on(MANAGER, ["why", &name]).code != 0));
+
+            // `why` also fails for what is only stopped, and for the consequences of another problem.
+            let why = self.cluster.on(MANAGER, ["why", &name]);
+            let is_consequence = !has_own_problem && problems.iter().any(|line| shows(&why, line));
+            if !is_stopped && !is_consequence {
+                verdicts.push(("why", why.code != 0));
             }
+
             let is_backed_up =
                 |row: &Value| row["Name"].as_str() == template.volume() && row["Backup"] != "-";
             Service {
@@ -205,6 +207,13 @@ impl Lab {
         let found = numbered.filter(|(_, id)| listed.stdout.contains(*id));
         found.map(|(number, _)| number).collect()
     }
+}
+
+/// Whether the output of `why` has the problem in a `line` of `doctor`. Only its first words are
+/// compared, because the rest may have an age.
+fn shows(why: &Output, line: &str) -> bool {
+    let (_, problem) = line.split_once(": ").expect("a line has a subject");
+    why.stdout.contains(&format!("{problem:.20}"))
 }
 
 fn entries(rows: &[Value], node: Node) -> Vec<NodeEntry> {
