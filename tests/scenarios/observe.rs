@@ -167,7 +167,7 @@ impl Lab {
                 ("metrics", has_alerts(&metrics, &name)),
             ];
 
-            // `why` also fails for what is only stopped, and for the consequences of another problem.
+            // `why` also fails for what is only stopped, or is the consequence of a problem.
             let why = self.cluster.on(MANAGER, ["why", &name]);
             let is_consequence = !has_own_problem && problems.iter().any(|line| shows(&why, line));
             if !is_stopped && !is_consequence {
