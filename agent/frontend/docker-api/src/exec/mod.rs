@@ -43,7 +43,8 @@ async fn create(mut call: Call) -> Result<Response> {
     if spec.command.is_empty() {
         return Err(body.invalid("Cmd", "no command given"));
     }
-    let container = call.blocking(|engine, name| Ok(engine.containers().get(name)?));
+    let container =
+        call.blocking(|engine, name| Ok(engine.containers().get_after_snapshot(name)?));
     let container = container.await?;
     if container.state.status != Status::Running {
         return Err(ApiError::conflict(match container.state.status {

@@ -75,12 +75,18 @@ fn without_container(base: &Base, record: &Record, requested: &ExecSpec) -> Resu
             record.name
         )));
     }
-    if base.layout.pause_mark(&record.id).exists() {
-        // It is only paused for a moment, by the holder of this lock.
-        Lock::wait(&base.layout.container(&record.id))?;
+    let read_status = || running::status(&base.runtime, &record.id);
+    let mut status = read_status();
+    if status
+        .as_ref()
+        .is_some_and(|status| status.status == Status::Paused)
+    {
+        // A snapshot or a commit pauses it only for a moment, and holds this lock meanwhile.
+        let _lock = Lock::wait(&base.layout.container(&record.id))?;
+        status = read_status();
     }
-    let status = running::status(&base.runtime, &record.id)
-        .ok_or_else(|| not_running("execute in", record))?;
+
+    let status = status.ok_or_else(|| not_running("execute in", record))?;
     if status.status == Status::Paused {
         return Err(Error::State {
             operation: "execute in",
@@ -112,7 +118,8 @@ fn without_container(base: &Base, record: &Record, requested: &ExecSpec) -> Resu
         .arg0(&base.config.minirun)
         .arg("--root")
         .arg(base.layout.runtime())
-        .args(["exec", "--reset-inherited", "--process"])
+        // The next snapshot may begin before the process does.
+        .args(["exec", "--ignore-paused", "--reset-inherited", "--process"])
         .arg(format!("/proc/self/fd/{}", descriptor.as_raw_fd()));
     command.args(match (requested.detach, requested.tty) {
         (true, _) => &["--null-stdio"][..],

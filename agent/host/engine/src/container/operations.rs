@@ -23,6 +23,7 @@ use crate::record::lifecycle::{DesiredState, StartedBy};
 use crate::record::request::{ExecSpec, RunSpec, Stdio};
 use crate::record::{Container, ExitStatus, Record, Status, records, running};
 use crate::run;
+use crate::state::lock::Lock;
 
 impl Containers<'_> {
     /// Lists all containers, newest first; without `all`, only running, paused and restarting ones.
@@ -261,6 +262,20 @@ impl Containers<'_> {
     pub fn process(&self, name: &str) -> Result<Option<OwnedFd>> {
         let record = records::find(&self.base.layout, name)?;
         Ok(process::process(self.base, &record)?.map(process::Process::into_descriptor))
+    }
+
+    /// Returns a container, after any snapshot or commit that has paused it for a moment.
+    ///
+    /// # Errors
+    /// No such container, or its state can't be read.
+    pub fn get_after_snapshot(&self, name: &str) -> Result<Container> {
+        let container = self.get(name)?;
+        if container.state.status != Status::Paused {
+            return Ok(container);
+        }
+
+        let _lock = Lock::wait(&self.base.layout.container(container.id()))?;
+        self.get(container.id())
     }
 
     /// The command that starts a process in a running container: run it, or exec into it.
