@@ -60,17 +60,22 @@ async fn one_visitor_decides_only_with_the_very_request_that_has_worked() {
             format!("POST /order HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\n\r\n{id}"),
         ]
     };
-    for (id, status) in [('1', 200), ('x', 500)] {
+    for (id, status) in [('1', 200), ('1', 200), ('1', 200), ('x', 500)] {
         for request in requests(id) {
             assert_eq!(browser.ask(&request).await.expect("a page").status, status);
         }
     }
-    logged(&log, 6).await;
+    let link = "GET /confirm HTTP/1.1\r\nhost: a\r\n\r\n";
+    assert_eq!(browser.ask(link).await.expect("a page").status, 200);
+
+    // A link that has worked once may be meant to work only once.
+    servers.write("broken", "");
+    assert_eq!(browser.ask(link).await.expect("a page").status, 500);
+    logged(&log, 14).await;
     assert_eq!(failures_of_task(&mut servers).await, 0);
 
-    servers.write("broken", "");
     browser.ask(&requests('1')[0]).await.expect("a page");
-    logged(&log, 7).await;
+    logged(&log, 15).await;
     assert_eq!(failures_of_task(&mut servers).await, 1);
 }
 

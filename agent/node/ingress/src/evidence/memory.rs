@@ -4,7 +4,8 @@
 //! with a digit count as equal, because they are usually IDs.
 //!
 //! A visitor chooses the IDs, values and headers, and can choose some that every version fails. So
-//! its failure only weighs more than that of a stranger if the very same request has worked for it.
+//! its failure only weighs more than that of a stranger if the very same request has worked for it
+//! several times. Once is not enough, because a link in a mail may fail when it is used again.
 //!
 //! All services share one table of hashes with a fixed size, so visitors can't make it grow. A new
 //! entry may replace an old one. That only makes a failure doubtful, and then a probe decides.
@@ -31,6 +32,11 @@ const MINUTE_MS: u64 = 60_000;
 /// The most requests of one kind that are remembered for one visitor. Two that get the same place
 /// replace each other, so this is far more than the pages that a person goes back to.
 const PLACES: u32 = 256;
+
+/// How often a request must have worked before it is expected to work again.
+const REPETITIONS: u64 = 3;
+/// The lower bits of the value of [`Fact::WorkedFor`], which count up to [`REPETITIONS`].
+const COUNT_BITS: u64 = 0b11;
 
 /// What matters of a request here.
 #[derive(Debug)]
@@ -70,6 +76,18 @@ impl Fingerprint {
         }
         Some(Fingerprint(hasher.finish() as u32))
     }
+
+    fn fact(self, visitor: u64) -> Fact {
+        Fact::WorkedFor {
+            visitor,
+            place: self.0 % PLACES,
+        }
+    }
+
+    /// The place tells the bits that are left out here.
+    fn value(self) -> u64 {
+        u64::from(self.0) & !COUNT_BITS
+    }
 }
 
 fn secret_hasher() -> FixedState {
@@ -81,7 +99,8 @@ fn secret_hasher() -> FixedState {
 enum Fact {
     Worked,
     WasSlow,
-    /// The value is the fingerprint of a request that has worked for the visitor with this hash.
+    /// The value is the fingerprint of a request that has worked for the visitor with this hash,
+    /// and in its [`COUNT_BITS`] how often.
     WorkedFor {
         visitor: u64,
         place: u32,
@@ -112,9 +131,9 @@ impl Memory {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
         self.set(kind, Fact::Worked, 0);
-        if let Some(Fingerprint(hash)) = visit.fingerprint {
-            let place = hash % PLACES;
-            self.set(kind, Fact::WorkedFor { visitor, place }, hash.into());
+        if let Some(fingerprint) = visit.fingerprint {
+            let count = REPETITIONS.min(self.successes(kind, visitor, fingerprint) + 1);
+            self.set(kind, fingerprint.fact(visitor), fingerprint.value() | count);
         }
         if was_slow {
             self.set(kind, Fact::WasSlow, 0);
@@ -134,10 +153,9 @@ impl Memory {
     pub(super) fn reputation(&self, visit: &Visit<'_>, now: u64) -> Reputation {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
-        let is_repeated = visit.fingerprint.is_some_and(|Fingerprint(hash)| {
-            let place = hash % PLACES;
-            self.get(kind, Fact::WorkedFor { visitor, place }) == Some(hash.into())
-        });
+        let is_repeated = visit
+            .fingerprint
+            .is_some_and(|fingerprint| self.successes(kind, visitor, fingerprint) == REPETITIONS);
         let had_others = |minute| {
             let user = self.get(kind, Fact::UsedBy { minute });
             user.is_some_and(|user| user != visitor)
@@ -158,6 +176,13 @@ impl Memory {
     /// Whether a good answer to a request of this kind has been slow.
     pub(super) fn was_slow(&self, visit: &Visit<'_>) -> bool {
         self.get(self.kind_of(visit), Fact::WasSlow).is_some()
+    }
+
+    /// Returns how often this very request has worked for a visitor, up to [`REPETITIONS`].
+    fn successes(&self, kind: u64, visitor: u64, fingerprint: Fingerprint) -> u64 {
+        self.get(kind, fingerprint.fact(visitor))
+            .filter(|value| value & !COUNT_BITS == fingerprint.value())
+            .map_or(0, |value| value & COUNT_BITS)
     }
 
     fn kind_of(&self, visit: &Visit<'_>) -> u64 {
@@ -228,8 +253,15 @@ mod tests {
         let memory = Memory {
             hasher: FixedState::with_seed(1),
         };
-        for (target, visitor) in [("/orders/17?tab=open", 1), ("/", 1), ("/", 2)] {
-            memory.remember(&visit(&Method::GET, target, visitor), false, 0);
+        for (target, visitor, times) in [
+            ("/orders/17?tab=open", 1, 3),
+            ("/confirm?token=a", 1, 2),
+            ("/", 1, 9),
+            ("/", 2, 1),
+        ] {
+            for _ in 0..times {
+                memory.remember(&visit(&Method::GET, target, visitor), false, 0);
+            }
         }
 
         for (method, target, visitor, minutes, expected) in [
@@ -239,6 +271,7 @@ mod tests {
             (Method::GET, "/orders/17?tab=open", 2, 0, Newcomer),
             (Method::PUT, "/orders/17?tab=open", 1, 0, UnknownRequest),
             (Method::GET, "/orders/all?tab=open", 1, 0, UnknownRequest),
+            (Method::GET, "/confirm?token=a", 1, 0, Newcomer),
             (Method::GET, "/?debug", 1, 0, UnknownRequest),
             (Method::GET, "/", 1, 1, Regular),
             (Method::GET, "/", 1, 2, OnlyUser),

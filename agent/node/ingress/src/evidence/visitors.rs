@@ -12,7 +12,7 @@ const WINDOW_MS: u64 = 10 * 60_000;
 pub(super) enum Reputation {
     /// No request of this kind has ever worked.
     UnknownRequest,
-    /// Requests of its kind have worked, but not this very request for this visitor.
+    /// Requests of its kind have worked, but this very request not repeatedly for this visitor.
     Newcomer,
     /// The very same request has worked for this visitor, and lately its kind for others too.
     Regular,
