@@ -13,7 +13,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("proxy", &[]),
     ("trust", &[]),
     ("diagnosis", &[]),
-    ("telemetry", &["diagnosis", "model", "spec"]),
+    ("telemetry", &["connections", "diagnosis", "model", "spec"]),
     ("recorder", &["engine", "telemetry", "ingress"]),
     (
         "checkup",

@@ -163,7 +163,12 @@ fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>) {
     operator.run("VERSION=slow minictl up -d --wait").ok();
     let visit = "visit -Z --parallel-immediate 'shop.test/?[1-8]'; minictl why shop.test";
     operator
-        .shows(visit, "p99 of shop.test:8080 went from")
+        .shows(visit, "came mostly from one address")
+        .ok()
+        .has("p99 of shop.test:8080 went from");
+    let second_visitor = visit.replace("visit ", "visit --interface 127.0.0.2 ");
+    operator
+        .shows(&second_visitor, "problem: p99 of shop.test:8080 went from")
         .code(1)
         .has("deployment 2");
     operator
@@ -172,6 +177,7 @@ fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>) {
     operator.shows("minictl ui", "p99 of shop.test:8080 went from");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn three_incidents_are_explained_in_a_cluster() {
     let options = "--metrics-address 127.0.0.1:9323";

@@ -14,10 +14,19 @@ use crate::unchecked;
 /// left to the leader, which sees all nodes.
 pub(crate) fn check(engine: &Engine, containers: &[Container]) -> Vec<Problem> {
     let now = Timestamp::now();
-    let findings = match recorder::ask_host(engine, &findings::query(now)) {
+    let mut findings = match recorder::ask_host(engine, &findings::query(now)) {
         Ok(reply) => Findings::of(&without_namesakes(reply, containers), now),
         Err(error) => return vec![unchecked(&error)],
     };
+    for finding in findings.of_services.values_mut().flatten() {
+        // If the requests can't be read, the problem stays one.
+        if let Some(query) = finding.visitors_query()
+            && let Ok(reply) = recorder::ask_host(engine, &query)
+        {
+            finding.check_visitors(&reply);
+        }
+    }
+
     let of_host = findings.of_nodes.values().flatten();
     let mut problems: Vec<Problem> = of_host
         .map(|finding| finding.about(Subject::Host))

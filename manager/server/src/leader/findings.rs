@@ -19,9 +19,20 @@ pub(super) async fn make_when_wanted(manager: Manager) {
         let now = Timestamp::now();
         let view = manager.replica().view();
         let reply = ask_nodes(&manager, &view, &findings::query(now), TIMEOUT).await;
-        match api::simulation::spawn_blocking(move || Findings::of(&reply, now)).await {
-            Ok(findings) => cache.set(findings),
-            Err(error) => tracing::warn!(%error, "the history can't be examined"),
+        let examined = api::simulation::spawn_blocking(move || Findings::of(&reply, now));
+        let mut findings = match examined.await {
+            Ok(findings) => findings,
+            Err(error) => {
+                tracing::warn!(%error, "the history can't be examined");
+                continue;
+            }
+        };
+
+        for finding in findings.of_services.values_mut().flatten() {
+            if let Some(query) = finding.visitors_query() {
+                finding.check_visitors(&ask_nodes(&manager, &view, &query, TIMEOUT).await);
+            }
         }
+        cache.set(findings);
     }
 }

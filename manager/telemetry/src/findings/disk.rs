@@ -61,6 +61,7 @@ pub(super) fn forecast(frames: &[Frame], steps: &[Step<'_>], now: Timestamp) -> 
         let seconds_left = left as f64 / bytes_per_second;
         (seconds_left <= trend.ahead.as_secs_f64()).then(|| Finding {
             kind: Kind::Disk,
+            requests: None,
             cause: format!(
                 "its disk will be full in about {} if it keeps filling as in the last {}: {} an hour, with {} left",
                 rough(Duration::from_millis((seconds_left * 1000.0) as u64)),

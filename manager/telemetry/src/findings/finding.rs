@@ -3,15 +3,36 @@
 use diagnosis::{Advice, Kind, Problem, Subject};
 use jiff::Timestamp;
 
+use super::visitors::BadRequests;
+use crate::query::Query;
+use crate::reply::Reply;
+
 /// A [`Problem`] that has no subject yet, because the history knows only names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub(super) kind: Kind,
     pub(super) cause: String,
     pub(super) advice: String,
+    /// The requests that make it a problem, if it is one of a site.
+    pub(super) requests: Option<BadRequests>,
 }
 
 impl Finding {
+    /// Returns the query for [`Finding::check_visitors`]; `None` if there is nothing to check.
+    pub fn visitors_query(&self) -> Option<Query> {
+        self.requests.as_ref().map(BadRequests::query)
+    }
+
+    /// Turns the problem of a site into a notice if a single visitor has caused it.
+    pub fn check_visitors(&mut self, reply: &Reply) {
+        if let Some(requests) = self.requests.take()
+            && requests.are_from_one_visitor(reply)
+        {
+            self.kind = Kind::Incident;
+            self.cause += "; these requests came mostly from one address";
+        }
+    }
+
     /// Returns its entry for the list of problems.
     pub fn about(&self, subject: Subject) -> Problem {
         let advice = self.advice.replace(char::is_control, " ");

@@ -8,6 +8,7 @@ mod finding;
 mod tests;
 mod traffic;
 mod usage;
+mod visitors;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +47,8 @@ pub fn query(now: Timestamp) -> Query {
 }
 
 impl Findings {
-    /// Examines the reply to the [`query`] for the same time.
+    /// Examines the reply to the [`query`] for the same time. Anybody can send requests that are
+    /// slow or fail, so the caller then has to [check the visitors](Finding::check_visitors).
     pub fn of(reply: &Reply, now: Timestamp) -> Findings {
         let windows = query(now).windows;
         let steps: Vec<Step<'_>> = windows
@@ -92,6 +94,7 @@ impl Findings {
         let of_nodes = reply.nodes.iter().map(|node| {
             let failure = node.answer.failure.iter().map(|why| Finding {
                 kind: Kind::Incident,
+                requests: None,
                 cause: format!("it can't record its history: {why}"),
                 advice: "recording goes on by itself when the cause is removed".to_owned(),
             });

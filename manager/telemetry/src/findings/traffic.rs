@@ -8,6 +8,7 @@ use diagnosis::Kind;
 use jiff::{SignedDuration, Timestamp};
 
 use super::finding::{Finding, between, clock, quoted};
+use super::visitors::BadRequests;
 use crate::frame::{Release, SiteKey, Traffic};
 use crate::reply::Step;
 use crate::text;
@@ -22,6 +23,11 @@ const LASTING: SignedDuration = SignedDuration::from_mins(5);
 const AFTER_RELEASE: SignedDuration = SignedDuration::from_mins(10);
 /// Older requests say nothing about the site as it is now.
 const RECENT: SignedDuration = SignedDuration::from_mins(10);
+
+/// The share of requests that the p99 leaves out.
+const BEYOND_P99: f64 = 0.01;
+/// This share of failing requests needs a person.
+const SERIOUS_FAILURES: f64 = 0.05;
 
 /// The requests of all nodes in one step. There is at least one.
 pub(super) struct Sample {
@@ -92,7 +98,14 @@ pub(super) fn slowdown(
     let lasted = newest.time.end.duration_since(rise.time.end);
     let needs_person =
         rise.after >= rise.before + SERIOUS && (release.is_some() || lasted >= LASTING);
+    let requests = BadRequests {
+        site: key.site.clone(),
+        since: began.max(now - RECENT),
+        slower_than: Some(rise.limit),
+        excess: (rise.share / BEYOND_P99) as u64,
+    };
     Some(Finding {
+        requests: needs_person.then_some(requests),
         kind: if needs_person {
             Kind::Slow
         } else {
@@ -117,6 +130,10 @@ struct Slowdown {
     time: Range<Timestamp>,
     before: Duration,
     after: Duration,
+    /// The latency above which a request counts as slow.
+    limit: Duration,
+    /// The share of slow requests since then, from 0 to 1.
+    share: f64,
     /// The number of slow requests since then, times their share. It is highest at the true
     /// beginning: an earlier step has a lower share, and a later one has fewer of them.
     weight: f64,
@@ -144,11 +161,14 @@ impl Slowdown {
         let slow_steps = later.iter().filter(|sample| is_slow(sample)).count();
         // Otherwise these are separate spikes.
         let is_steady = slow_steps >= MIN_SLOW_STEPS.max(later.len() / 2);
+        let share = slow as f64 / since.requests() as f64;
         (is_steady && slow >= MIN_SLOW_REQUESTS).then_some(Slowdown {
             time: later[0].time.clone(),
             before,
             after: since.p99().filter(|after| *after > limit)?,
-            weight: slow as f64 * slow as f64 / since.requests() as f64,
+            limit,
+            share,
+            weight: slow as f64 * share,
         })
     }
 }
@@ -189,9 +209,17 @@ pub(super) fn errors(key: &SiteKey, samples: &[Sample], now: Timestamp) -> Optio
         && (0..3).all(|third| {
             let end = last_failure - THIRD_OF_MINUTE * third;
             let share = during(end - THIRD_OF_MINUTE..end).failed_share();
-            share.is_some_and(|share| (0.05..=0.5).contains(&share))
+            share.is_some_and(|share| (SERIOUS_FAILURES..=0.5).contains(&share))
         });
+    let last_minute = last_failure - THIRD_OF_MINUTE * 3..last_failure;
+    let requests = BadRequests {
+        site: key.site.clone(),
+        since: last_minute.start,
+        slower_than: None,
+        excess: (during(last_minute).failed_share().unwrap_or(share) / SERIOUS_FAILURES) as u64,
+    };
     Some(Finding {
+        requests: keeps_failing.then_some(requests),
         kind: if keeps_failing {
             Kind::Requests
         } else {

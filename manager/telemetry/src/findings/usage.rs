@@ -26,6 +26,7 @@ pub(super) fn throttling(service: &str, steps: &[Step<'_>], now: Timestamp) -> O
     let share = sum.throttled_share();
     (share >= 0.25 && sum.throttled_ms >= MIN_THROTTLED_MS).then(|| Finding {
         kind: Kind::Incident,
+        requests: None,
         cause: format!(
             "it was throttled at its CPU limit for {} of the last minute",
             text::percent(share)
@@ -60,6 +61,7 @@ pub(super) fn oom_kills(service: &str, reply: &Reply, now: Timestamp) -> Option<
 
     Some(Finding {
         kind: Kind::Incident,
+        requests: None,
         cause,
         advice: format!(
             "{}; `minictl stats --since 1m {}` shows what it uses now",
