@@ -1,5 +1,5 @@
 # WordPress as its official image runs it: the first start copies it to a volume. The file has no
-# health check and no `depends_on`, as most don't.
+# health check and no `depends_on`, as most don't, and only wp-config.php names the database.
 x-base: &base
   image: 127.0.0.1:5000/databases:1
 services:
@@ -18,7 +18,7 @@ services:
         exec timeout 1d mariadbd --no-defaults --user=root --datadir=/data --socket=/tmp/db --skip-name-resolve --init-file=/tmp/init.sql
   web:
     <<: *base
-    environment: {DB_HOST: db, PHPRC: /tmp/php.ini}
+    environment: {PHPRC: /tmp/php.ini}
     volumes: ["html:/html", "$PROGRAMS"]
     ports: [{target: 80, published: 8080, mode: http}]
     deploy:
@@ -31,7 +31,7 @@ services:
         if [ ! -e /html/index.php ]; then
             cp -rL /usr/share/wordpress/* /html 2>/dev/null || true
             sed -e s/database_name_here/wp/ -e s/username_here/wp/ -e s/password_here/swordfish/ \
-                -e "s/'localhost'/getenv('DB_HOST')/" /html/wp-config-sample.php >/html/wp-config.php
+                -e s/localhost/db/ /html/wp-config-sample.php >/html/wp-config.php
             sed -i "2i define('WP_DEFAULT_THEME', 'twentytwentyone'); define('DISABLE_WP_CRON', true);" /html/wp-config.php
         fi
         printf 'extension=%s\n' mysqlnd mysqli ctype >/tmp/php.ini

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use diagnosis::{Kind, Problem, Subject};
-use model::{Health, Node, Service, TaskState, short_name};
+use model::http::Site;
+use model::{Health, Node, Service, Stack, TaskState, short_name};
 use store::View;
 
 /// Makes the consequences in the list of a cluster a part of their causes.
@@ -60,9 +61,8 @@ fn lost_dependencies(view: &View, id: &str) -> Vec<String> {
         let Some(stack) = view.stacks().get(&service.stack_id) else {
             continue;
         };
-        for other in view.services_of(&stack.id) {
-            if other.spec.is_job() || !needs(service, other, &stack.name) || !seen.insert(&other.id)
-            {
+        for other in dependencies(view, service, stack) {
+            if !seen.insert(&other.id) {
                 continue;
             }
             if !works(view, other) {
@@ -74,8 +74,27 @@ fn lost_dependencies(view: &View, id: &str) -> Vec<String> {
     lost
 }
 
+/// Returns the services that one names. A site that names none may have its database in a
+/// configuration file, so it is taken to need those that keep data and serve no site.
+fn dependencies<'a>(view: &'a View, service: &Service, stack: &Stack) -> Vec<&'a Service> {
+    let others = view
+        .services_of(&stack.id)
+        .map(AsRef::as_ref)
+        .filter(|other| other.id != service.id && !other.spec.is_job());
+    let (named, mut unnamed): (Vec<&Service>, _) =
+        others.partition(|other| names(service, other, &stack.name));
+    if !named.is_empty() || !Site::is_served(&service.spec) {
+        return named;
+    }
+
+    unnamed.retain(|other| {
+        other.spec.task.container.written_data().is_some() && !Site::is_served(&other.spec)
+    });
+    unnamed
+}
+
 /// Many files have no `depends_on`, and only name the database in a variable.
-fn needs(service: &Service, other: &Service, stack: &str) -> bool {
+fn names(service: &Service, other: &Service, stack: &str) -> bool {
     let names = [&*other.spec.name, short_name(stack, &other.spec.name)];
     let is_separator = |letter: char| !letter.is_ascii_alphanumeric() && !"_-.".contains(letter);
 
