@@ -204,6 +204,13 @@ pub struct NodeStatus {
     /// The host that is this node, and its clones; `None` until one has registered.
     #[prost(message, optional, boxed, tag = "21")]
     pub hosts: Option<Box<NodeHosts>>,
+    /// The Raft index up to which the cluster has the log of a former manager. Later entries of
+    /// that log exist only there.
+    #[prost(uint64, tag = "22")]
+    pub shared_log_end: u64,
+    /// Whether a former manager has come back with later entries, and was turned away.
+    #[prost(bool, tag = "23")]
+    pub has_later_entries: bool,
     /// The shutdown of its host, from its beginning until the node is back.
     #[prost(message, optional, tag = "30")]
     pub shutdown: Option<NodeShutdown>,

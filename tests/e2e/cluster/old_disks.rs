@@ -90,6 +90,29 @@ fn a_manager_keeps_the_changes_that_a_majority_has_forgotten() {
 }
 
 #[test]
+fn a_manager_keeps_the_changes_that_a_forced_cluster_lacks() {
+    let cluster = tests::cluster!(3, 0);
+    cluster.wait_for_status("node1", TOLERANT);
+    cluster.lab("kill", "node3").ok();
+    cluster.create_config("node1", "kept").ok();
+    cluster.lab("kill", "node1 node2").ok();
+
+    cluster.lab("start", "node3").ok();
+    cluster.on("node3", "cluster init --force-new-cluster").ok();
+    assert!(cluster.configs("node3").is_empty());
+
+    cluster.lab("start", "node1").ok();
+    cluster.eventually("doctor names the changes", || {
+        let listed = cluster.on("node3", "doctor").stdout;
+        listed.find("has changes from its time as a manager")
+    });
+
+    cluster.lab("kill", "node3").ok();
+    cluster.on("node1", "cluster init --force-new-cluster").ok();
+    assert_eq!(cluster.configs("node1"), ["kept"]);
+}
+
+#[test]
 fn a_manager_from_the_time_when_it_was_alone_runs_no_second_cluster() {
     let Some(cluster) = Cluster::unjoined_hosts(3) else {
         return;

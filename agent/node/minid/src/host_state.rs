@@ -50,11 +50,15 @@ impl HostState {
         same_memory != *reported || (now - before).abs() > before / MEMORY
     }
 
-    pub(crate) fn to_request(&self) -> SessionRequest {
+    pub(crate) fn to_request(&self, member: &Member) -> SessionRequest {
+        let log_end = member
+            .manager()
+            .and_then(|manager| manager.status().last_index);
         SessionRequest {
             description: Some(self.description.clone()),
             address: self.address.clone(),
             boot_id: self.boot_id,
+            log_end: log_end.unwrap_or(0),
         }
     }
 }

@@ -189,11 +189,15 @@ async fn run_one(
     let address = connection.address.clone();
     let mut dispatcher = DispatcherClient::new(connection.channel.clone());
     let mut reported = HostState::read(daemon, member);
-    let mut messages =
-        match answer_within(BEGIN_TIMEOUT, dispatcher.session(reported.to_request())).await {
-            Ok(messages) => messages.into_inner(),
-            Err(status) => return status,
-        };
+    let mut messages = match answer_within(
+        BEGIN_TIMEOUT,
+        dispatcher.session(reported.to_request(member)),
+    )
+    .await
+    {
+        Ok(messages) => messages.into_inner(),
+        Err(status) => return status,
+    };
     let mut session_id = String::new();
     let mut heartbeat = None;
     let mut level = None;
@@ -278,7 +282,7 @@ async fn run_one(
                     count_round: requests.as_ref().map_or(0, |_| count_round),
                     requests: requests.unwrap_or_default(),
                     host: daemon.machine().usage(&mut host_meter),
-                    changed: has_changed.then(|| now.to_request()),
+                    changed: has_changed.then(|| now.to_request(member)),
                     storage: storage_report.take(),
                     paths: paths.borrow_and_update().clone(),
                     downloads,

@@ -103,8 +103,8 @@ pub(crate) fn init(args: Args, invocation: &Invocation) -> Outcome {
 }
 
 /// The warning after a cluster was forced: this manager may have been behind the others.
-const OTHER_LOGS_WARNING: &str = "changes that only the other managers have received are missing here, and those managers delete them when they reconnect; \
-     if you may need them, copy their data roots before you start them";
+const OTHER_LOGS_WARNING: &str = "changes that only the other managers have received are missing here; \
+     a manager that comes back with such changes keeps them, and `minictl doctor` reports it";
 
 /// The warning after a cluster was forced or restored: other nodes may still run old tasks.
 pub(super) const OLD_TASKS_WARNING: &str = "warning: nodes that do not reconnect by themselves keep running their old tasks, next to the tasks that replace them: \

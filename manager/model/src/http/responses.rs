@@ -53,6 +53,10 @@ pub struct ResponseCounts {
     #[prost(uint64, tag = "12")]
     #[serde(default)]
     pub failed_in_a_row: u64,
+    /// Whether the last probe was worse only because of the site's `probe-path`.
+    #[prost(bool, tag = "13")]
+    #[serde(default)]
+    pub is_probe_path_failing: bool,
 }
 
 impl ResponseCounts {
@@ -66,6 +70,7 @@ impl ResponseCounts {
             has_transfers: self.has_transfers || other.has_transfers,
             page: self.page.or(other.page),
             failed_in_a_row: self.failed_in_a_row.max(other.failed_in_a_row),
+            is_probe_path_failing: self.is_probe_path_failing || other.is_probe_path_failing,
             ..self.combine(other, u64::saturating_add)
         };
     }

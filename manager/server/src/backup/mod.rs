@@ -125,11 +125,12 @@ pub async fn secede(manager: &Manager) -> Result<(), Status> {
 }
 
 /// After a forced start, this node is the only manager. The others are workers until they join
-/// again.
+/// again. `log_end` is the Raft index up to which this manager has their changes.
 pub async fn settle(
     manager: &Manager,
     bootstrap: &BootstrapManager,
     description: &NodeDescription,
+    log_end: u64,
 ) -> Result<(), Status> {
     manager.settle(std::time::Duration::from_secs(10)).await?;
     manager
@@ -148,7 +149,10 @@ pub async fn settle(
                     });
                 } else {
                     node.spec.role = NodeRole::Worker.into();
-                    node.status.former_manager |= node.member.take().is_some();
+                    if node.member.take().is_some() {
+                        node.status.former_manager = true;
+                        node.status.shared_log_end = log_end;
+                    }
                 }
 
                 if node != **known {

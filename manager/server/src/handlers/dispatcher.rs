@@ -49,6 +49,7 @@ impl Service for Dispatcher {
         let from = caller.address.clone().unwrap_or_default();
         let info = request.into_inner();
         clones::admit(&self.0, &node_id, &clones::host_of(&caller, info.boot_id)).await?;
+        super::former_managers::admit(&self.0, &node_id, info.log_end).await?;
         self.note(&node_id, &from, info, true).await?;
         let term = self.0.status().leadership.term;
         let opened = self
@@ -376,6 +377,7 @@ impl Dispatcher {
                 node.status.state = NodeState::Ready.into();
                 node.status.fenced = false;
                 node.status.former_manager = false;
+                node.status.has_later_entries = false;
                 node.status.unreachable = false;
                 node.status.message.clear();
                 let hosts = node.status.hosts.get_or_insert_default();

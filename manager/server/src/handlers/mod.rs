@@ -14,6 +14,7 @@ pub(crate) mod events;
 pub(crate) mod find;
 mod following;
 pub(crate) mod for_keys;
+mod former_managers;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod group;

@@ -199,6 +199,7 @@ impl Host {
         };
         let files = self.0.files();
         files.prepare().map_err(Status::internal)?;
+        let log_end = restored.version();
         let written = backup::plant(
             &files.raft(),
             identity.data_key.clone(),
@@ -226,7 +227,7 @@ impl Host {
             .ok_or_else(|| Status::internal("the manager did not start"))?;
         let taken_in = async {
             backup::admit(&manager, node.clone()).await?;
-            backup::settle(&manager, &founder, &node.description).await
+            backup::settle(&manager, &founder, &node.description, log_end).await
         };
         if let Err(status) = taken_in.await {
             self.0.reset().await.map_err(Status::internal)?;

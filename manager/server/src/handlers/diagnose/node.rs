@@ -10,6 +10,7 @@ use orchestrator::data;
 use spec::Timestamp;
 use store::View;
 
+use crate::handlers::former_managers;
 use crate::handlers::subject::node_subject;
 
 /// Returns the problems of a node that it can't report itself.
@@ -94,6 +95,9 @@ fn absence(view: &View, node: &Node, live: &NodeView, now: Timestamp) -> Option<
             &cause,
             remove("remove this entry with {}"),
         ));
+    }
+    if status.has_later_entries {
+        return Some(former_managers::problem(node));
     }
     if status.former_manager {
         let cause =
