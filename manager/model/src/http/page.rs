@@ -99,6 +99,11 @@ impl Page {
         self.status == 0 || self.status >= 500 || self.is_loop
     }
 
+    /// Whether it is bad for the path that `probe-path` names, which must need no login.
+    pub fn fails_as_probe_path(self) -> bool {
+        self.is_error() || self.status >= 400
+    }
+
     /// Whether there was no answer, or a status that says the same.
     pub fn is_unavailable(self) -> bool {
         matches!(self.status, 0 | 502..=504)

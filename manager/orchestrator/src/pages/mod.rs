@@ -153,7 +153,7 @@ fn describe(probes: &PageProbes, page: Page, usual: Option<Page>) -> Option<Stri
         Some("does not answer".to_owned())
     } else if page.is_loop {
         Some("redirects in a loop".to_owned())
-    } else if page.is_error() || (!is_front_page && page.status >= 400) {
+    } else if page.is_error() || (!is_front_page && page.fails_as_probe_path()) {
         Some(format!("answers with status {}", page.status))
     } else {
         let usual = usual.filter(|_| is_front_page)?;

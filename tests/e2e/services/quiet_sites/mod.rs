@@ -140,6 +140,31 @@ fn the_usual_page_outlasts_a_leader_and_changes_only_on_request() {
 }
 
 #[test]
+fn a_release_fails_if_its_probe_path_does() {
+    let Some(cluster) = cluster(1, 1) else { return };
+    let script = r#"
+        cat >compose.yaml <<'END'
+services:
+  web:
+    image: $IMAGE
+    init: true
+    command: sh -c 'echo "<html></html>" >/srv/index.html; touch /srv/$FILE; exec httpd -f -h /srv'
+    ports: [{target: 80, published: 8080, mode: http}]
+    deploy:
+      labels: {mini.http.probe-path: /$PROBED}
+      update_config: {monitor: 100ms}
+    x-gate-timeout: 20s
+END
+        FILE=ready PROBED=ready minictl up -d --wait
+        FILE=other PROBED=ready refuses 'the probe-path of shop_web still fails' minictl up -d --wait
+        curl -f http://127.0.0.1:8080/ready
+
+        FILE=other PROBED=other minictl up -d --wait
+        curl -f http://127.0.0.1:8080/other"#;
+    in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));
+}
+
+#[test]
 fn requests_that_have_never_worked_are_a_problem_only_if_several_visitors_get_nothing_else() {
     let Some(cluster) = cluster(1, 1) else { return };
     let script = r#"

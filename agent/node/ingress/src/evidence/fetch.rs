@@ -265,6 +265,16 @@ mod tests {
     }
 
     #[test]
+    fn an_installer_is_known_by_its_path() {
+        for installer in ["/wp-admin/install.php?step=1", "/setup/", "/install"] {
+            assert!(is_of_installer(installer), "{installer}");
+        }
+        for other in ["/docs/install", "/login?next=/setup", "/installed.php"] {
+            assert!(!is_of_installer(other), "{other}");
+        }
+    }
+
+    #[test]
     fn a_redirect_needs_a_host() {
         for invalid in ["https:///login", "http://:8080/", "https://${HOST}/"] {
             assert!(is_invalid_url(invalid), "{invalid}");

@@ -34,7 +34,7 @@ enum Outcome {
     Good,
     Failed,
     Unanswered,
-    /// The page is worse than the expected one.
+    /// The page is worse than the expected one, or the second path fails.
     Worse,
 }
 
@@ -46,6 +46,8 @@ pub(crate) struct FrontPage {
     /// Whether it is the page by which the versions of its service are compared.
     pub(crate) is_compared: bool,
     expected: Option<Page>,
+    /// The second path, which has to work as well before a new task counts as good.
+    probe_path: Option<String>,
     /// Whether it is for the tasks that stand by, and not for those that are ready.
     is_of_standby: bool,
 }
@@ -57,6 +59,7 @@ impl FrontPage {
             location: Location::of(route, has_tls),
             is_compared: route.is_compared,
             expected: route.expected_page,
+            probe_path: route.options.probe_path.clone(),
             is_of_standby: route.is_only_probed,
         }
     }
@@ -114,7 +117,7 @@ impl FrontPage {
                 }
             };
             let outcome = tokio::select! {
-                outcome = self.probe(&backend) => outcome,
+                outcome = self.probe_both(&backend) => outcome,
                 () = withdrawn => break,
             };
             self.note(&backend, outcome);
@@ -139,6 +142,32 @@ impl FrontPage {
         } else {
             DOUBT_PAUSE
         }
+    }
+
+    async fn probe_both(&self, backend: &Backend) -> Outcome {
+        let outcome = self.probe(backend).await;
+        let is_failing = outcome == Outcome::Good && self.fails_probe_path(backend).await;
+
+        let mut findings = lock(&backend.evidence.slow_path);
+        findings.answers.is_probe_path_failing = is_failing;
+        if is_failing { Outcome::Worse } else { outcome }
+    }
+
+    /// Only the new tasks of a release are asked, because the old ones may not know the path.
+    async fn fails_probe_path(&self, backend: &Backend) -> bool {
+        let findings = &backend.evidence.slow_path;
+        let is_new = self.expected.is_some() && lock(findings).answers.good_probes == 0;
+        let Some(path) = self.probe_path.as_ref().filter(|_| is_new) else {
+            return false;
+        };
+
+        let mut cookies = lock(findings).cookies.clone();
+        let fetched = self
+            .location
+            .fetch(path, TIMEOUT, backend, &self.target, &mut cookies);
+        let page = fetched.await.unwrap_or(Page::NO_ANSWER);
+        lock(findings).cookies = cookies;
+        page.fails_as_probe_path()
     }
 
     async fn probe(&self, backend: &Backend) -> Outcome {

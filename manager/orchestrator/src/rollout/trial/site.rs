@@ -55,6 +55,8 @@ pub(super) struct SiteTrial {
     /// The page of the last probe without the release, and with it.
     old_page: Option<Page>,
     new_page: Option<Page>,
+    /// Whether the last probe of a new task has failed at the site's `probe-path`.
+    is_probe_path_failing: bool,
     /// The number of probes that the old tasks have failed since their last good one.
     old_failures: u64,
 }
@@ -78,6 +80,7 @@ impl SiteTrial {
         has_begun: bool,
     ) {
         self.has_tasks = false;
+        self.is_probe_path_failing = false;
         self.unjudged.longest_wait_ms = 0;
 
         for reading in readings {
@@ -112,6 +115,7 @@ impl SiteTrial {
             }
             if shows_release {
                 self.new_page = answers.page.or(self.new_page);
+                self.is_probe_path_failing |= answers.is_probe_path_failing;
                 self.with_release.include(gained);
                 self.unjudged.include(gained);
             } else {
@@ -206,6 +210,9 @@ impl SiteTrial {
         if before.is_some() && !self.has_answered {
             return Verdict::Waiting(match before.and_then(|before| self.shortfall(before)) {
                 Some(fault) => format!("the front page of {name} {fault} so far"),
+                None if self.is_probe_path_failing => {
+                    format!("the probe-path of {name} fails so far")
+                }
                 None => format!("{name} does not answer yet"),
             });
         }
@@ -308,6 +315,9 @@ impl SiteTrial {
         Some(match self.shortfall(before) {
             Some(fault) => format!(
                 "the front page of {name} still {fault} with the new version after {timeout:?}; {OVERRIDE_ADVICE}"
+            ),
+            None if self.is_probe_path_failing => format!(
+                "the probe-path of {name} still fails with the new version after {timeout:?}; {OVERRIDE_ADVICE}"
             ),
             None => format!(
                 "the front page of {name} does not answer with the new version after {timeout:?}; {SLOW_START_ADVICE}; {OVERRIDE_ADVICE}"
