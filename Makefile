@@ -50,7 +50,7 @@ MAKEFLAGS += --no-print-directory
 .NOTPARALLEL:
 
 .PHONY: help build test-programs tools optimised dist deb docs demo shell pictures install uninstall clean \
-    lint audit publish
+    lint lint-code audit publish
 .PHONY: build-packages basics demo-packages test-packages fixtures ci-fixtures bench-packages bench-programs \
     lab-files lab-tools
 .PHONY: check test test-tier test-all test-list stress test-vm test-arm test-optimised test-callers test-tools \
@@ -148,13 +148,16 @@ pictures soak-dashboard: demo-packages test-programs
 	    MINUTES=$(or $(MINUTES),1440) PATH="$$PATH" \
 	    NODE_PATH="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/browser)" tests/demo/run shell
 
-lint: build-packages
+lint: lint-code
+	$(CARGO) doc --workspace --lib --no-deps --document-private-items --quiet
+
+# CI has no time for the rest of `lint`.
+lint-code: build-packages
 	$(CARGO) fmt --all --check
 	@tests/setup/typos
 	tests/setup/linter actionlint .github/workflows/*.yml examples/*/.github/workflows/*.yml
 	tests/setup/linter cargo-deny --locked check licenses bans sources
 	$(CARGO) clippy --workspace --all-targets --quiet -- -D warnings
-	$(CARGO) doc --workspace --lib --no-deps --document-private-items --quiet
 
 # The examples in the documentation of the libraries.
 .PHONY: test-examples

@@ -70,6 +70,7 @@ fn a_cluster_whose_managers_answer_but_commit_nothing_can_be_forced() {
     assert_eq!(cluster.configs(&leader), ["from-before", "new"]);
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_manager_that_is_cut_off_can_be_forced_and_is_then_another_writer_of_backups() {
     let cluster = tests::cluster!(3, 0);

@@ -72,7 +72,7 @@ fn the_page_shows_a_host_without_a_cluster() {
     run_script(&host, "host.js", "", &image);
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn the_page_explains_a_site_and_starts_rollbacks_and_backups() {
     let Some(cluster) = cluster(1, 0, "--ui-actions") else {

@@ -4,6 +4,7 @@ fn run(script: &str) {
     tests::adoption::run(&tests::host!(), script);
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn servers_without_data_lose_no_connection() {
     run("stateless");
@@ -19,21 +20,25 @@ fn a_failed_move_goes_back_and_destroys_nothing() {
     run("failures");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn changes_after_the_plan_are_noticed() {
     run("late-changes");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn an_undo_waits_for_dockers_containers() {
     run("undo");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn containers_keep_what_docker_reports_badly() {
     run("details classic");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn containers_move_from_the_image_store_of_containerd() {
     run("details containerd");

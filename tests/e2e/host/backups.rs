@@ -30,6 +30,7 @@ fn start_project(host: &mut Host, mounts: &str) {
     host.script("minictl up -d").ok();
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn postgres_in_a_volume_of_its_image_is_backed_up_drilled_and_restored() {
     let mut host = tests::host!();
@@ -133,13 +134,14 @@ fn of_two_first_backups_at_once_at_most_one_is_made() {
     // Whoever writes last, `latest` is the volume's own.
     let command =
         |words: &str| format!("minictl volume {words} --repo {backups} --secret-file keys");
-    for (one, name) in [(&host, "first"), (&other, "second")] {
+    let take_over = |one: &Host, name: &str| {
         one.script(&format!(
             "echo {name} >data/volumes/v0/_data/who; {} v0",
             command("backup --take-over")
         ))
-        .ok();
-    }
+    };
+    take_over(&host, "first").ok();
+    take_over(&other, "second").refused(0, &["the last backup of the earlier writer", "--backup"]);
     host.script(&format!("{} v0", command("backup")))
         .refused(1, &["another writer"]);
     for time in ["latest", "0s"] {

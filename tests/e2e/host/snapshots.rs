@@ -64,6 +64,7 @@ fn postgres_recovers_from_snapshots() {
     copies_of_a_busy_database_have_every_commit("postgres");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn mariadb_recovers_from_snapshots() {
     copies_of_a_busy_database_have_every_commit("mariadb");
@@ -205,6 +206,26 @@ fn all_volumes_of_a_container_are_frozen_at_one_instant() {
         "cd data/volumes; echo $(($(wc -c <a/_data/f) - $(wc -c <b/_data/f))) | grep -x '[01]'",
     )
     .ok();
+}
+
+#[test]
+fn a_snapshot_delays_an_exec_but_does_not_fail_it() {
+    let mut host = tests::host!();
+    let image = host.busybox();
+    host.minictl(format!("run -d --name db -v v:/d {image} sleep 999"))
+        .ok();
+
+    // A snapshot may be given up because of a process that has just come.
+    let script = r"
+        until [ -e done ]; do minictl volume snapshot --max-pause 1h v >/dev/null || true; done &
+        trap 'touch done; wait' EXIT
+        for _ in $(seq 30); do minictl exec db true || exit 1; done";
+    host.script(script).ok();
+
+    host.minictl("pause db").ok();
+    host.minictl("exec db true")
+        .refused(1, &["minictl unpause db"]);
+    host.minictl("rm -f db").ok();
 }
 
 #[test]

@@ -12,6 +12,7 @@ testkit::module_settings!(tier = ci);
 const CITIES: [&str; 3] = ["node1", "node2", "node3"];
 
 /// The cases share a cluster, because it takes long to start one.
+#[testkit::settings(tier = release)]
 #[test]
 fn a_cluster_works_on_three_continents() {
     let Some(cluster) = ClusterWithClient::start_in_cities(3, 0) else {

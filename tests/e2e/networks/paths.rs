@@ -33,6 +33,7 @@ fn heal(cluster: &Cluster, node: &str) {
     });
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_broken_path_is_named_and_avoided() {
     let cluster = tests::cluster_with_client!(1, 2);

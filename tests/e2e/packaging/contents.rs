@@ -4,6 +4,7 @@ use std::fs;
 
 use crate::packaging::package::{Packages, VERSION, sh};
 
+#[testkit::settings(tier = release)]
 #[test]
 fn the_package_has_what_a_host_needs_and_the_same_binaries_make_the_same_package() {
     let packages = Packages::new();

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::packaging::package::{Debian, Packages, VERSION, version_of_programs};
 
+#[testkit::settings(tier = release)]
 #[test]
 fn each_format_is_installed_but_no_damaged_file_and_no_version_that_is_too_old() {
     let mut host = tests::host!();

@@ -94,6 +94,7 @@ fn the_site_gets_a_certificate() {
     example.run("minictl down");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn the_application_is_restored_after_a_bad_migration() {
     let Some(cluster) = Cluster::unjoined_hosts(1) else {
@@ -118,6 +119,7 @@ fn the_application_is_restored_after_a_bad_migration() {
     example.run("minictl down -v");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn prometheus_finds_problems_with_the_alert_rules() {
     let options = "--metrics-address 127.0.0.1:9323";

@@ -95,7 +95,7 @@ fn tasks_of_a_drained_node_are_replaced_before_they_end() {
     assert_eq!(containers(&cluster, "node3"), [""; 0]);
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_drain_succeeds_only_when_the_successors_have_lasted() {
     let Some(cluster) = cluster(1, 1) else {

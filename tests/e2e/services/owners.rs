@@ -123,6 +123,7 @@ fn every_writer_of_a_volume_that_fails_over_needs_a_lease() {
     cluster.lab("start", [&*home]).ok();
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn protection_ends_only_with_a_warning() {
     let Some(cluster) = cluster(1, 2) else {

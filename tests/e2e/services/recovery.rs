@@ -71,6 +71,7 @@ pub(super) fn idle(mounts: &str) -> String {
     )
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_cluster_with_https_and_two_databases_comes_back_on_new_servers() {
     let Some(servers) = Servers::start(5) else {
@@ -181,6 +182,7 @@ volumes: {{data: {{x-backup: {{BACKUP}}}}}}",
     });
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_practice_restore_disturbs_nothing_and_starts_nothing_without_its_data() {
     let Some(servers) = Servers::start(2) else {

@@ -70,7 +70,7 @@ fn a_move_and_a_drain_lose_no_commit() {
     assert_no_volumes(&lab, &first);
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
     let Some(mut lab) = LedgerCluster::start(1, 2) else {
@@ -311,7 +311,7 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     new.minictl("volume verify s_data").ok();
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_backup_that_cannot_work_is_reported_before_it_is_due() {
     let Some(lab) = LedgerCluster::start(1, 2) else {

@@ -125,6 +125,7 @@ fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
     cluster.on(other, "alert status").refused(1, &["are off"]);
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_crashing_container_of_a_worker_is_an_alert_that_waits_for_the_webhook() {
     let Some(cluster) = cluster(1, 1) else {

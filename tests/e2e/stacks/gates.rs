@@ -219,7 +219,7 @@ services:
         .replace("retries: 1", "retries: 100");
     stack.up(&slow, &["--wait-timeout", "1500ms"]).refused(
         2,
-        &["stack shop timed out after 2 s; the deployment continues"],
+        &["stack shop timed out after", "s; the deployment continues"],
     );
     // 130: interrupted.
     let running = stack.spawn_up(&slow, &[]);

@@ -27,6 +27,7 @@ fn job(text: &str) {
         .ok();
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn docker_builds_with_its_default_settings() {
     job(". $JOBS/buildx");

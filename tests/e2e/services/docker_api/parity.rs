@@ -55,6 +55,7 @@ const LISTS: &[[&str; 4]] = &[
 ];
 const FILE_FILTERS: &str = "name=k name=ey names=k names=key label=a=b label=c";
 
+#[testkit::settings(tier = release)]
 #[test]
 fn minictl_shows_what_docker_shows() {
     let Some(cluster) = cluster(1, 0) else {

@@ -43,6 +43,7 @@ fn each_problem_of_a_host_is_in_every_view_until_it_is_cured() {
     }
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn each_problem_of_a_cluster_is_in_every_view_until_it_is_cured() {
     if let Some(lab) = Lab::of_cluster(3) {

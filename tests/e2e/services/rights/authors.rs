@@ -5,7 +5,7 @@ use crate::services::kit::{cluster, wait_for_volume};
 
 const UP: &str = "minictl stack up -c shop.yml shop";
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_drill_gets_only_the_secrets_that_were_deployed_with_its_check() {
     let Some(cluster) = cluster(1, 0) else {

@@ -85,7 +85,7 @@ fn command_lines_during(work: impl FnOnce()) -> BTreeSet<String> {
     watcher.join().unwrap()
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn each_party_finds_only_its_own_marked_secrets() {
     let Some(cluster) = cluster(1, 2) else {

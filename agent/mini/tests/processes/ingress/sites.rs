@@ -143,6 +143,25 @@ async fn paths_and_names_lead_to_their_route_however_they_are_spelled() {
 }
 
 #[tokio::test]
+async fn a_challenge_is_no_visit() {
+    let (mut sites, one, _) = Sites::start().await;
+    let mut site = route("host=a", &[&one]);
+    site.thumbprint = "print".to_owned();
+    sites.serve(&[site]).await;
+
+    let challenge = "a/.well-known/acme-challenge/0123456789012345678901";
+    sites.get(challenge, "").await.has(200, "901.print");
+    sites.get("a/", "").await.has(200, "one");
+
+    let mut visits = 0;
+    while visits == 0 {
+        let traffic = sites.ingress.client.traffic().await.expect("traffic");
+        visits = traffic[0].1.traffic.requests();
+    }
+    assert_eq!(visits, 1);
+}
+
+#[tokio::test]
 async fn only_trusted_proxies_can_name_the_client() {
     let (mut sites, one, _) = Sites::start().await;
     sites.serve(&[route("host=direct allow=192.0.2.0/24 protect=/admin", &[&one]), route("host=behind allow=192.0.2.0/24 trusted-proxies=127.0.0.1,10.0.0.0/8 proxy-protocol=true", &[&one])]).await;

@@ -166,7 +166,7 @@ proptest! {
         live(if rebalances { rebalanced(web) } else { web }, seed, program_ms, &events);
     }
 
-    #[testkit::settings(tier = ci)]
+    #[testkit::settings(tier = release)]
     #[test]
     fn a_service_that_is_reached_only_by_name_has_no_gap(
         events in events(),
@@ -200,7 +200,7 @@ fn a_draining_task_whose_node_becomes_unsuitable_is_not_stopped_early() {
     live(web, 1, 10, &events);
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn one_after_the_other_no_node_sends_to_what_ends() {
     for seed in 0..32 {

@@ -204,7 +204,7 @@ fn an_early_update_is_rolled_back_while_a_node_is_down() {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
-    #[testkit::settings(tier = ci)]
+    #[testkit::settings(tier = release)]
     #[test]
     fn when_all_is_well_again_everything_runs_once(
         events in events(),

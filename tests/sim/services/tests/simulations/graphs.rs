@@ -75,7 +75,7 @@ fn name(at: usize) -> String {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(48) })]
 
-    #[testkit::settings(tier = ci)]
+    #[testkit::settings(tier = release)]
     #[test]
     fn a_graph_converges_or_names_its_blocker(
         graph in graphs(),

@@ -223,7 +223,7 @@ fn a_stack_starts_in_the_order_of_what_it_waits_for() {
     assert!(world.view().services().is_empty() && world.view().stacks().is_empty());
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_leader_may_die_at_every_commit_of_a_deployment_and_of_an_update() {
     let mut calm = blog_world(6);

@@ -79,7 +79,7 @@ fn replacement_time(is_attacked: bool) -> Duration {
     world.now() - began
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_task_is_replaced_in_time_beside_a_hostile_stack() {
     let quiet = replacement_time(false);

@@ -254,7 +254,7 @@ fn events() -> impl Strategy<Value = Vec<(u8, &'static str, u64)>> {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(12) })]
 
-    #[testkit::settings(tier = ci)]
+    #[testkit::settings(tier = release)]
     #[test]
     fn no_write_is_lost_whatever_fails(seed: u64, copies in 0..3_u32, events in events()) {
         let (mut world, _) = shop(seed, copies, 3_600_000);

@@ -263,11 +263,22 @@ fn a_release_that_fails_changes_nothing() {
 
 #[testkit::settings(tier = ci)]
 #[test]
+fn the_leader_may_die_during_a_release() {
+    kill_the_leader_during_releases(7);
+}
+
+#[testkit::settings(tier = release)]
+#[test]
 fn the_leader_may_die_at_every_commit_of_a_release() {
+    kill_the_leader_during_releases(1);
+}
+
+/// Repeats each release, and lets the leader die `step` commits later each time.
+fn kill_the_leader_during_releases(step: usize) {
     let good = ("web:2", server(), &["1", "2"][..]);
     for (image, behaviour, seen) in bad_versions().into_iter().skip(3).chain([good]) {
         let succeeds = seen.last() == Some(&"2");
-        for death in 1..45 {
+        for death in (1..45).step_by(step) {
             let mut world = deployed(death);
             world.image(image, behaviour.clone());
             world.deploy(&grown_shop()).unwrap();
