@@ -130,7 +130,8 @@ impl Update {
         let Some(progress) = &mut next.trial else {
             next.trial = self.trial.baseline(waited).map(|mut baseline| {
                 // A release decides itself which pages are compared.
-                if sides::release_of(view, &service.stack_id).is_some() {
+                let release = sides::release_of(view, &service.stack_id);
+                if release.is_some_and(|release| !release.is_decided()) {
                     for before in &mut baseline {
                         let site = view.services().named(&before.site);
                         before.page = site.and_then(|site| Part::of(view, site).expected_page());

@@ -21,6 +21,9 @@ pub(super) enum InvalidValue {
     Flag { value: String },
     #[error("must be a duration such as 365d")]
     Hsts,
+    /// It is a list, where only one path is possible.
+    #[error("only one path can be probed; choose one that needs all that the site depends on")]
+    SeveralPaths,
     #[error("{value:?} is not a URL such as https://auth.example.org/verify")]
     Url { value: String },
     #[error("{value:?} is not a rate such as 20/s or 100/5m")]

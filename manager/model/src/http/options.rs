@@ -137,6 +137,10 @@ impl RouteOptions {
             "log-addresses" => self.hides_addresses = !flag()?,
             "log-paths" => self.hides_paths = !flag()?,
             "probe-path" => {
+                // The items of a list arrive with commas between them.
+                if value.contains(",/") {
+                    return Err(InvalidValue::SeveralPaths);
+                }
                 check_path(value)?;
                 self.probe_path = Some(value.to_owned());
             }

@@ -148,7 +148,7 @@ services:
   web:
     image: $IMAGE
     init: true
-    command: sh -c 'echo "<html></html>" >/srv/index.html; touch /srv/$FILE; exec httpd -f -h /srv'
+    command: sh -c 'echo "<html></html>" >/srv/index.html; touch /srv/$FILE; rm -f /srv/$$LOST; exec httpd -f -h /srv'
     ports: [{target: 80, published: 8080, mode: http}]
     deploy:
       labels: {mini.http.probe-path: /$PROBED}
@@ -160,6 +160,7 @@ END
         curl -f http://127.0.0.1:8080/ready
 
         FILE=other PROBED=other minictl up -d --wait
+        refuses 'the probe-path of shop_web' minictl service update --env-add LOST=other shop_web
         curl -f http://127.0.0.1:8080/other"#;
     in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));
 }
@@ -199,8 +200,10 @@ fn the_restore_of_a_volume_waits_for_its_sites() {
     let Some(cluster) = cluster(1, 1) else { return };
     let script = r#"
         minictl volume snapshot --name good shop_pages
+        in_web 'rm ready'; minictl volume snapshot --name unready shop_pages
         in_web 'rm index.html'; minictl volume snapshot --name bad shop_pages
 
+        refuses "these sites don't answer as they did" minictl volume restore shop_pages unready
         refuses "these sites don't answer as they did" minictl volume restore shop_pages bad
         prints 404 curl -s http://127.0.0.1:8080/; prints down minictl site ls
         minictl volume restore shop_pages good

@@ -47,7 +47,7 @@ async fn failures_of_task(servers: &mut Servers) -> u64 {
 }
 
 #[tokio::test]
-async fn one_visitor_decides_only_with_the_very_request_that_has_worked() {
+async fn one_visitor_decides_only_with_the_very_request_that_has_worked_at_another_task() {
     let Some(mut servers) = start().await else {
         return;
     };
@@ -68,14 +68,21 @@ async fn one_visitor_decides_only_with_the_very_request_that_has_worked() {
     let link = "GET /confirm HTTP/1.1\r\nhost: a\r\n\r\n";
     assert_eq!(browser.ask(link).await.expect("a page").status, 200);
 
-    // A link that has worked once may be meant to work only once.
+    // The same task may be limiting this visitor's rate.
     servers.write("broken", "");
-    assert_eq!(browser.ask(link).await.expect("a page").status, 500);
+    browser.ask(&requests('1')[0]).await.expect("a page");
     logged(&log, 14).await;
     assert_eq!(failures_of_task(&mut servers).await, 0);
 
-    browser.ask(&requests('1')[0]).await.expect("a page");
+    // A link that has worked once may be meant to work only once.
+    let successor = servers.start("node server.js").await;
+    servers.serve(&[("", &successor)]).await;
+    assert_eq!(browser.ask(link).await.expect("a page").status, 500);
     logged(&log, 15).await;
+    assert_eq!(failures_of_task(&mut servers).await, 0);
+
+    browser.ask(&requests('1')[0]).await.expect("a page");
+    logged(&log, 16).await;
     assert_eq!(failures_of_task(&mut servers).await, 1);
 }
 

@@ -90,6 +90,17 @@ impl Fingerprint {
     }
 }
 
+/// Tells one task from all others of this process. The default is a new one.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) struct TaskNumber(u64);
+
+impl Default for TaskNumber {
+    fn default() -> TaskNumber {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        TaskNumber(NEXT.fetch_add(1, Relaxed))
+    }
+}
+
 fn secret_hasher() -> FixedState {
     FixedState::with_seed(RandomState::new().hash_one(()))
 }
@@ -105,6 +116,7 @@ enum Fact {
         visitor: u64,
         place: u32,
     },
+    WorkedAt(TaskNumber),
     /// The value is the hash of the only visitor for whom it has worked in this minute.
     UsedBy {
         minute: u64,
@@ -126,11 +138,12 @@ impl Default for Memory {
 }
 
 impl Memory {
-    /// Notes a request that has worked. `now` is a time of [`crate::clock`].
-    pub(super) fn remember(&self, visit: &Visit<'_>, was_slow: bool, now: u64) {
+    /// Notes a request that has worked at a task. `now` is a time of [`crate::clock`].
+    pub(super) fn remember(&self, visit: &Visit<'_>, task: TaskNumber, was_slow: bool, now: u64) {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
         self.set(kind, Fact::Worked, 0);
+        self.set(kind, Fact::WorkedAt(task), 0);
         if let Some(fingerprint) = visit.fingerprint {
             let count = REPETITIONS.min(self.successes(kind, visitor, fingerprint) + 1);
             self.set(kind, fingerprint.fact(visitor), fingerprint.value() | count);
@@ -149,8 +162,8 @@ impl Memory {
         }
     }
 
-    /// Returns how much it would mean if this request failed.
-    pub(super) fn reputation(&self, visit: &Visit<'_>, now: u64) -> Reputation {
+    /// Returns how much it would mean if this request failed at a task.
+    pub(super) fn reputation(&self, visit: &Visit<'_>, task: TaskNumber, now: u64) -> Reputation {
         let kind = self.kind_of(visit);
         let visitor = self.visitor_of(visit);
         let is_repeated = visit
@@ -161,16 +174,23 @@ impl Memory {
             user.is_some_and(|user| user != visitor)
         };
         let minute = now / MINUTE_MS;
+        // A task that has served it before may now refuse only this visitor, as a rate limit does.
+        let has_worked_here = self.get(kind, Fact::WorkedAt(task)).is_some();
 
         if self.get(kind, Fact::Worked).is_none() {
             Reputation::UnknownRequest
         } else if !is_repeated {
             Reputation::Newcomer
-        } else if had_others(minute) || had_others(minute.saturating_sub(1)) {
+        } else if has_worked_here || had_others(minute) || had_others(minute.saturating_sub(1)) {
             Reputation::Regular
         } else {
             Reputation::OnlyUser
         }
+    }
+
+    /// Whether a request of this kind has worked before.
+    pub(super) fn has_worked(&self, visit: &Visit<'_>) -> bool {
+        self.get(self.kind_of(visit), Fact::Worked).is_some()
     }
 
     /// Whether a good answer to a request of this kind has been slow.
@@ -253,6 +273,7 @@ mod tests {
         let memory = Memory {
             hasher: FixedState::with_seed(1),
         };
+        let [old, new] = [0, 1].map(TaskNumber);
         for (target, visitor, times) in [
             ("/orders/17?tab=open", 1, 3),
             ("/confirm?token=a", 1, 2),
@@ -260,7 +281,7 @@ mod tests {
             ("/", 2, 1),
         ] {
             for _ in 0..times {
-                memory.remember(&visit(&Method::GET, target, visitor), false, 0);
+                memory.remember(&visit(&Method::GET, target, visitor), old, false, 0);
             }
         }
 
@@ -276,8 +297,12 @@ mod tests {
             (Method::GET, "/", 1, 1, Regular),
             (Method::GET, "/", 1, 2, OnlyUser),
         ] {
-            let found = memory.reputation(&visit(&method, target, visitor), minutes * MINUTE_MS);
+            let found =
+                memory.reputation(&visit(&method, target, visitor), new, minutes * MINUTE_MS);
             assert_eq!(found, expected, "{method} {target}");
         }
+
+        let repeated = visit(&Method::GET, "/orders/17?tab=open", 1);
+        assert_eq!(memory.reputation(&repeated, old, 0), Regular);
     }
 }

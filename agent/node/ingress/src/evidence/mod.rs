@@ -24,9 +24,9 @@ use crate::clock;
 use crate::mutex::lock;
 use crate::upload::Progress;
 use cookies::Cookies;
-use memory::Memory;
 pub(crate) use memory::{Fingerprint, Visit};
-use visitors::{FailedVisitors, Reputation, Streak};
+use memory::{Memory, TaskNumber};
+use visitors::{FailedVisitors, Streak};
 
 /// A visitor who leaves without an answer after this time was kept waiting.
 pub(crate) const LONG_WAIT: Duration = Duration::from_secs(2);
@@ -78,7 +78,7 @@ impl ServiceEvidence {
 
     /// Whether a request of this kind has worked before.
     pub(crate) fn knows(&self, visit: &Visit<'_>) -> bool {
-        self.memory.reputation(visit, clock::now()) != Reputation::UnknownRequest
+        self.memory.has_worked(visit)
     }
 }
 
@@ -90,6 +90,7 @@ fn is_recent(time: &AtomicU64) -> bool {
 /// What is known of one port of a task.
 #[derive(Debug, Default)]
 pub(crate) struct TaskEvidence {
+    number: TaskNumber,
     successes: AtomicU64,
     /// One bit for each of the last requests, which is set if it has failed.
     recent: AtomicU32,
@@ -112,6 +113,8 @@ struct Findings {
     waits: Vec<Weak<Wait>>,
     ready_since: Option<u64>,
     has_prober: bool,
+    /// Whether it is new in the release that is being judged.
+    is_new: bool,
     cookies: Cookies,
 }
 
@@ -143,7 +146,9 @@ impl TaskEvidence {
 
         match outcome {
             RequestOutcome::Worked(took) => {
-                service.memory.remember(visit, took >= LONG_WAIT, now);
+                service
+                    .memory
+                    .remember(visit, self.number, took >= LONG_WAIT, now);
                 if !service.has_worked.load(Relaxed) {
                     service.has_worked.store(true, Relaxed);
                 }
@@ -157,7 +162,7 @@ impl TaskEvidence {
                 lock(&self.slow_path).doubtful += 1;
             }
             RequestOutcome::Abandoned(_) | RequestOutcome::Failed => {
-                let reputation = service.memory.reputation(visit, now);
+                let reputation = service.memory.reputation(visit, self.number, now);
                 let mut findings = lock(&self.slow_path);
                 if matches!(outcome, RequestOutcome::Failed) {
                     findings

@@ -156,7 +156,12 @@ impl FrontPage {
     /// Only the new tasks of a release are asked, because the old ones may not know the path.
     async fn fails_probe_path(&self, backend: &Backend) -> bool {
         let findings = &backend.evidence.slow_path;
-        let is_new = self.expected.is_some() && lock(findings).answers.good_probes == 0;
+        let is_new = {
+            let mut findings = lock(findings);
+            findings.is_new |= findings.answers.good_probes == 0;
+            findings.is_new &= self.expected.is_some();
+            findings.is_new
+        };
         let Some(path) = self.probe_path.as_ref().filter(|_| is_new) else {
             return false;
         };

@@ -18,9 +18,10 @@ use crate::mutex::lock;
 
 /// The pause before a probe that confirms a new result.
 const CONFIRMATION_PAUSE: Duration = Duration::from_secs(5);
-/// The pauses grow while a page fails, up to so many intervals. Some applications send a mail for
-/// each error.
-const MAX_INTERVALS: u32 = 3;
+/// The pauses grow while a page fails, up to so many intervals, because some applications send a
+/// mail for each error. With longer ones, the old result would cause an alert of its own after the
+/// site's database has been repaired.
+const MAX_INTERVALS: f64 = 1.5;
 /// A probe without an answer counts as failed after this time, and again after each further
 /// [`CONFIRMATION_PAUSE`].
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -278,7 +279,7 @@ impl History {
         if !page.is_error() {
             return self.interval;
         }
-        self.backoff = (self.backoff * 2).min(self.interval * MAX_INTERVALS);
+        self.backoff = (self.backoff * 2).min(self.interval.mul_f64(MAX_INTERVALS));
         self.backoff
     }
 }
@@ -308,7 +309,7 @@ mod tests {
         ];
         assert_eq!(
             pauses(&statuses),
-            [60, 5, 5, 60, 5, 5, 10, 20, 40, 80, 160, 180, 5]
+            [60, 5, 5, 60, 5, 5, 10, 20, 40, 80, 90, 90, 5]
         );
     }
 

@@ -14,9 +14,11 @@ pub(super) enum Reputation {
     UnknownRequest,
     /// Requests of its kind have worked, but this very request not repeatedly for this visitor.
     Newcomer,
-    /// The very same request has worked for this visitor, and lately its kind for others too.
+    /// The very same request has worked for this visitor. Its kind has also worked at this task, or
+    /// lately for others.
     Regular,
-    /// The same request has worked for this visitor. No other visitor sends similar requests.
+    /// The same request has worked for this visitor, but only at other tasks. No other visitor
+    /// sends similar requests.
     OnlyUser,
 }
 

@@ -296,13 +296,14 @@ impl SiteTrial {
         };
 
         if has_failed && !is_excused && self.note_failure(age) >= max_wait {
-            let fault = match self.shortfall(before) {
-                Some(fault) => fault,
-                None if has_errors => self.describe_errors(),
-                None => "does not answer".to_owned(),
+            let (page, fault) = match self.shortfall(before) {
+                Some(fault) => ("front page", fault),
+                None if has_errors => ("front page", self.describe_errors()),
+                None if self.is_probe_path_failing => ("probe-path", "fails".to_owned()),
+                None => ("front page", "does not answer".to_owned()),
             };
             return Some(format!(
-                "the front page of {name} {fault} with the new version; {}",
+                "the {page} of {name} {fault} with the new version; {}",
                 self.advice()
             ));
         }
