@@ -187,8 +187,8 @@ fn newest_requests(samples: &[Sample], enough: u64) -> Traffic {
 
 /// Returns the finding if at least 1 % of a site's recent requests have failed.
 ///
-/// It needs a person if at least 5 % have failed throughout the last minute. A site whose requests
-/// mostly fail is left to [`diagnosis::requests`], which reacts within seconds.
+/// It needs a person if at least 5 % have failed throughout the last minute. If requests that have
+/// worked before mostly fail, [`diagnosis::requests`] reacts sooner.
 pub(super) fn errors(key: &SiteKey, samples: &[Sample], now: Timestamp) -> Option<Finding> {
     const MIN_FAILURES: u64 = 5;
     const THIRD_OF_MINUTE: SignedDuration = SignedDuration::from_secs(20);
@@ -209,7 +209,7 @@ pub(super) fn errors(key: &SiteKey, samples: &[Sample], now: Timestamp) -> Optio
         && (0..3).all(|third| {
             let end = last_failure - THIRD_OF_MINUTE * third;
             let share = during(end - THIRD_OF_MINUTE..end).failed_share();
-            share.is_some_and(|share| (SERIOUS_FAILURES..=0.5).contains(&share))
+            share.is_some_and(|share| share >= SERIOUS_FAILURES)
         });
     let last_minute = last_failure - THIRD_OF_MINUTE * 3..last_failure;
     let requests = BadRequests {

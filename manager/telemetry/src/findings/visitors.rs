@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::query::{Names, Query, Selection};
 use crate::reply::Reply;
-use crate::requests::{RequestQuery, Statuses};
+use crate::requests::RequestQuery;
 
 /// The number of requests that each node lists.
 const SAMPLE: usize = 1000;
@@ -26,13 +26,8 @@ pub(super) struct BadRequests {
 }
 
 impl BadRequests {
-    /// Returns the query for the newest of them.
+    /// Returns the query for the newest of them. A request of any status may have failed.
     pub(super) fn query(&self) -> Query {
-        let statuses = match self.slower_than {
-            Some(_) => Vec::new(),
-            None => vec![Statuses(499..=599)],
-        };
-
         Query {
             selection: Selection {
                 names: Names::Site(self.site.clone()),
@@ -40,7 +35,6 @@ impl BadRequests {
             },
             requests: Some(RequestQuery {
                 since: Some(self.since),
-                statuses,
                 slower_than: self.slower_than,
                 limit: SAMPLE,
                 ..RequestQuery::default()
@@ -52,7 +46,9 @@ impl BadRequests {
     /// Returns whether less than half of what a problem needs is left without the busiest visitor.
     /// It is false if the reply has no addresses, so that a doubt hides no problem.
     pub(super) fn are_from_one_visitor(&self, reply: &Reply) -> bool {
-        let requests = reply.requests();
+        let mut requests = reply.requests();
+        requests.retain(|(_, request)| request.failed || self.slower_than.is_some());
+
         let mut counts = HashMap::<Client, u64>::new();
         for (_, request) in &requests {
             if let Some(Ok(address)) = request.client.as_deref().map(str::parse::<IpAddr>) {
@@ -77,6 +73,7 @@ mod tests {
         for (client, count) in clients {
             let request = Request {
                 client: client.map(str::to_owned),
+                failed: true,
                 ..Request::default()
             };
             answer.requests.listed.extend(vec![request; *count]);
