@@ -89,6 +89,9 @@ fn text(notices: &[Notice], omitted: usize, source: &str) -> String {
         };
         let time = Timestamp::from(notice.time);
         text += &format!("[{source}] {headline}, {}\n", time.strftime("%F %R UTC"));
+        if notice.status == Status::Flapping {
+            text += "It is not reported again before it has been gone for 30 minutes.\n";
+        }
     }
     for notice in notices {
         match (notice.why.trim_end(), notice.text.as_str()) {
