@@ -208,6 +208,9 @@ pub struct NodeStatus {
     /// that log exist only there.
     #[prost(uint64, tag = "22")]
     pub shared_log_end: u64,
+    /// The Raft term of the entry at that index.
+    #[prost(uint64, tag = "24")]
+    pub shared_log_term: u64,
     /// Whether a former manager has come back with later entries, and was turned away.
     #[prost(bool, tag = "23")]
     pub has_later_entries: bool,

@@ -104,8 +104,9 @@ fn a_manager_keeps_the_changes_that_a_forced_cluster_lacks() {
     cluster.lab("start", "node1").ok();
     cluster.eventually("doctor names the changes", || {
         let listed = cluster.on("node3", "doctor").stdout;
-        listed.find("has changes from its time as a manager")
+        listed.find("have changes from its time as a manager")
     });
+    wait_for_info(&cluster, "node1", "have changes from its time as a manager");
 
     cluster.lab("kill", "node3").ok();
     cluster.on("node1", "cluster init --force-new-cluster").ok();

@@ -51,14 +51,16 @@ impl HostState {
     }
 
     pub(crate) fn to_request(&self, member: &Member) -> SessionRequest {
-        let log_end = member
-            .manager()
-            .and_then(|manager| manager.status().last_index);
+        let status = member.manager().map(|manager| manager.status());
         SessionRequest {
             description: Some(self.description.clone()),
             address: self.address.clone(),
             boot_id: self.boot_id,
-            log_end: log_end.unwrap_or(0),
+            log_end: status
+                .as_ref()
+                .and_then(|status| status.last_index)
+                .unwrap_or(0),
+            term: status.map_or(0, |status| status.leadership.term),
         }
     }
 }

@@ -105,7 +105,7 @@ impl Daemon {
         member.change_state(|state| state.raft_id = Some(raft_id))?;
         let manager = self.start_manager(member).await?;
         let description = self.machine().describe();
-        backup::settle(&manager, &founder, &description, forced.last.index).await?;
+        backup::settle(&manager, &founder, &description, forced.last).await?;
         backup::secede(&manager).await?;
         member.change_state(|state| {
             state.forcing = None;

@@ -102,6 +102,17 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
                 daemon.stand_down(&member, reason).await;
                 pause = LONGEST_PAUSE;
             }
+            Reason::LaterChanges => {
+                tracing::error!(address, reason, "the managers refuse this node");
+                // With other former managers, it would continue the old cluster. A person may have
+                // forced a new one here meanwhile.
+                let _changing = daemon.lock().await;
+                if member.state().managers.contains(&address) {
+                    member.set_manager_error(reason);
+                    daemon.stop_manager(&member).await;
+                }
+                pause = LONGEST_PAUSE;
+            }
             _ if is_refusal(&status) => {
                 tracing::error!(address, reason, "the managers refuse this node");
                 pause = LONGEST_PAUSE;

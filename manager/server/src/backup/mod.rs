@@ -44,14 +44,15 @@ pub struct BootstrapManager {
     pub advertise: String,
 }
 
-/// Writes the state to the disk of a new manager, as the only member of its group.
+/// Writes the state to the disk of a new manager, as the only member of its group. Returns the
+/// position in the old log at which that state was saved.
 pub async fn plant(
     directory: &Path,
     key: DataKey,
     cluster_id: &str,
     bootstrap: &BootstrapManager,
     state: State,
-) -> Result<(), ManagerError> {
+) -> Result<consensus::Position, ManagerError> {
     let storage = Storage::open(directory, key).await?;
     let member = Member {
         node_id: bootstrap.node_id.clone(),
@@ -73,7 +74,7 @@ pub async fn plant(
         state.records(),
     )
     .await?;
-    Ok(())
+    Ok(at)
 }
 
 /// Makes this manager the only member of its group. Its state is kept.
@@ -125,12 +126,12 @@ pub async fn secede(manager: &Manager) -> Result<(), Status> {
 }
 
 /// After a forced start, this node is the only manager. The others are workers until they join
-/// again. `log_end` is the Raft index up to which this manager has their changes.
+/// again. `log_end` is the last of their entries that this manager has.
 pub async fn settle(
     manager: &Manager,
     bootstrap: &BootstrapManager,
     description: &NodeDescription,
-    log_end: u64,
+    log_end: consensus::Position,
 ) -> Result<(), Status> {
     manager.settle(std::time::Duration::from_secs(10)).await?;
     manager
@@ -151,7 +152,8 @@ pub async fn settle(
                     node.spec.role = NodeRole::Worker.into();
                     if node.member.take().is_some() {
                         node.status.former_manager = true;
-                        node.status.shared_log_end = log_end;
+                        node.status.shared_log_end = log_end.index;
+                        node.status.shared_log_term = log_end.term;
                     }
                 }
 

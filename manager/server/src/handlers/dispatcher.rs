@@ -49,7 +49,7 @@ impl Service for Dispatcher {
         let from = caller.address.clone().unwrap_or_default();
         let info = request.into_inner();
         clones::admit(&self.0, &node_id, &clones::host_of(&caller, info.boot_id)).await?;
-        super::former_managers::admit(&self.0, &node_id, info.log_end).await?;
+        super::former_managers::admit(&self.0, &node_id, &info).await?;
         self.note(&node_id, &from, info, true).await?;
         let term = self.0.status().leadership.term;
         let opened = self

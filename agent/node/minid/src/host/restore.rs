@@ -199,7 +199,6 @@ impl Host {
         };
         let files = self.0.files();
         files.prepare().map_err(Status::internal)?;
-        let log_end = restored.version();
         let written = backup::plant(
             &files.raft(),
             identity.data_key.clone(),
@@ -208,10 +207,13 @@ impl Host {
             restored,
         )
         .await;
-        if let Err(error) = written {
-            self.0.reset().await.map_err(Status::internal)?;
-            return Err(Status::failed_precondition(error.to_string()));
-        }
+        let log_end = match written {
+            Ok(log_end) => log_end,
+            Err(error) => {
+                self.0.reset().await.map_err(Status::internal)?;
+                return Err(Status::failed_precondition(error.to_string()));
+            }
+        };
         let mut state = NodeState {
             raft_id: Some(raft_id),
             is_alone,
