@@ -7,7 +7,7 @@ const IN_SERVICE: &str = "in a service, beside `image` or under `deploy`";
 const IN_VOLUME: &str = "in a volume under the top-level `volumes`, or in a bind mount";
 
 /// Each key, and where it belongs.
-const KEYS: [(&str, &str); 18] = [
+const KEYS: [(&str, &str); 19] = [
     ("x-at-most-one", IN_SERVICE),
     ("x-autoscale", IN_SERVICE),
     ("x-backup", IN_VOLUME),
@@ -16,6 +16,7 @@ const KEYS: [(&str, &str); 18] = [
     ("x-drain-timeout", IN_SERVICE),
     ("x-gate", IN_SERVICE),
     ("x-gate-timeout", IN_SERVICE),
+    ("x-group", IN_SERVICE),
     ("x-https", "in a service, beside `image`"),
     ("x-max-skew", "in an item of `deploy.placement.preferences`"),
     ("x-min-healthy", IN_SERVICE),

@@ -9,6 +9,8 @@ use std::time::Duration;
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default of `stop_grace_period`, as in Docker.
 pub const GRACE_PERIOD: Duration = Duration::from_secs(10);
+/// That default for a member of a group, which may first hand its role over to another one.
+pub const MEMBER_GRACE_PERIOD: Duration = Duration::from_mins(1);
 /// How long a transfer or a worker's job may take if the service sets no limit.
 pub const OVERTIME: Duration = Duration::from_mins(5);
 

@@ -54,6 +54,26 @@ pub(super) fn gate<'a>(
     })
 }
 
+/// Reads `x-group` as the value of [`model::GROUP_LABEL`].
+pub(super) fn group<'a>(
+    fields: &Fields<'a>,
+    deploy: &Fields<'a>,
+    mode: &ServiceMode,
+) -> Result<Option<String>> {
+    let Some(view) = either(fields, deploy, "x-group") else {
+        return Ok(None);
+    };
+    if !matches!(mode, ServiceMode::Replicated(_)) {
+        return Err(view.fault("a job or a global service can't be in a group; remove this key"));
+    }
+
+    match view.boolean() {
+        Ok(false) => Ok(Some(false.to_string())),
+        Ok(true) => Err(view.fault("must be the name of a group, or `false` for none")),
+        Err(_) => view.string().map(Some),
+    }
+}
+
 pub(super) fn autoscale<'a>(
     fields: &Fields<'a>,
     deploy: &Fields<'a>,

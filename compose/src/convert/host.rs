@@ -76,6 +76,7 @@ fn warn_of_cluster_keys(fields: &Fields<'_>, deploy: &Fields<'_>) {
         "x-canary",
         "x-drain-timeout",
         "x-gate",
+        "x-group",
         "x-prefer-local",
         "x-rebalance",
         "x-stateless",

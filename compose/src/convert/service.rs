@@ -83,6 +83,9 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
     }
     let volumes = tables.volumes.policies(&container.mounts);
     let gate = extensions::gate(&fields, &deploy, &mode)?;
+    if let Some(group) = extensions::group(&fields, &deploy, &mode)? {
+        labels.insert(model::GROUP_LABEL.to_owned(), group);
+    }
     let autoscale = extensions::autoscale(&fields, &deploy, &mode)?;
     let schedule = extensions::schedule(&fields, &deploy, &mode)?;
     let canary = extensions::canary(&fields, &deploy, &mode)?;

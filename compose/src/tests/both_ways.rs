@@ -116,6 +116,7 @@ deploy update_config: {parallelism: 2}
 deploy rollback_config: {parallelism: 2}
 x-gate: always
 x-gate-timeout: 2m
+x-group: db
 x-min-healthy: 1
 x-autoscale: {min: 1, max: 2, cpu: 60%}
 x-schedule: '@daily', deploy: {mode: replicated-job}

@@ -105,7 +105,8 @@ pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::Timestamp;
 pub use stack::{
-    DataWarnings, Deployment, DeploymentOutcome, STACK_LABEL, Stack, StackSpec, StartMode,
+    DataWarnings, Deployment, DeploymentOutcome, GROUP_LABEL, STACK_LABEL, Stack, StackSpec,
+    StartMode,
 };
 pub use storage::NodeStorage;
 pub use suspension::{KeptContainer, Suspension, SuspensionKind};

@@ -88,6 +88,8 @@ pub enum RolloutWait {
     Tasks = 1,
     /// The rollout waits for a person to approve its canaries.
     Approval = 2,
+    /// The rollout would stop a member of a group, and waits for the other members.
+    Turn = 3,
 }
 
 impl Rollout {

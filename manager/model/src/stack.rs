@@ -243,6 +243,9 @@ pub enum StartMode {
 /// The label by which a stack's objects are known, as in Docker.
 pub const STACK_LABEL: &str = "com.docker.stack.namespace";
 
+/// The label that `x-group` gives a service: the name of its group, or `false` for none.
+pub const GROUP_LABEL: &str = "mini.group";
+
 impl StackSpec {
     /// The labels that every object of a stack has.
     pub fn labels(name: &str) -> BTreeMap<String, String> {

@@ -129,6 +129,10 @@ pub struct StopPolicy {
     /// Whether it gets SIGKILL at once, even if it is already stopping.
     #[prost(bool, tag = "91")]
     pub kills: bool,
+    /// Whether it is a member of a group, whose peers never close their connections. Unless its
+    /// service says otherwise, it gets no drain, and [`safeguards::stop::MEMBER_GRACE_PERIOD`].
+    #[prost(bool, tag = "4")]
+    pub is_group_member: bool,
 }
 
 /// A task's observed state.

@@ -30,7 +30,8 @@
 //!   `moves`: whether they work on another node. [`handover`]: whether their old node may leave.
 //! - [`scheduler`]: which node runs a task, or why none can. [`constraint`]: placement constraints.
 //!   [`data`]: which nodes have the volumes and directories that a task needs. [`volumes`]: their
-//!   moves, replicas and backups. `pod`: services that share a namespace or volumes.
+//!   moves, replicas and backups. `pod`: services that share a namespace or volumes. `groups`:
+//!   tasks that replicate among themselves, and stop one at a time.
 //! - [`allocator`]: ranges of networks, virtual addresses, published ports, node numbers.
 //!   [`endpoints`]: where the tasks of services are reached.
 //! - [`stack`]: deployments, their releases, and removals of stacks. `sides`: what a release asks
@@ -132,6 +133,7 @@ pub mod endpoints;
 pub mod exposure;
 pub mod following;
 pub mod gate;
+mod groups;
 pub mod handover;
 pub mod images;
 pub mod keys;

@@ -17,6 +17,7 @@ mod everyday;
 mod examples;
 mod files;
 mod follow;
+mod groups;
 mod growing;
 pub(crate) mod history;
 mod jobs;

@@ -9,7 +9,7 @@ use api::v1::assignment::Object;
 use api::v1::assignment_key::Kind;
 use api::v1::{Assignment, AssignmentKey};
 use model::{Config, EndpointState, Network, PublishMode, Revision, Slice, Task, TaskSpec};
-use safeguards::stop::DRAIN_TIMEOUT;
+use safeguards::stop::{DRAIN_TIMEOUT, MEMBER_GRACE_PERIOD};
 
 use crate::assigned_task::{AssignedTask, is_named, is_of_every_node};
 use crate::drain::StopPlan;
@@ -133,6 +133,9 @@ impl Assignments {
                 .iter()
                 .any(|other| other.task_id != task.id && other.state() == EndpointState::Ready);
         }
+        if plan.terms.is_group_member && !plan.is_site {
+            plan.drain_timeout.get_or_insert(Duration::ZERO);
+        }
         if let Some(timeout) = plan.terms.timeout_ms.map(Duration::from_millis) {
             plan.drain_timeout = Some(timeout.min(plan.drain_timeout.unwrap_or(DRAIN_TIMEOUT)));
         }
@@ -154,13 +157,16 @@ impl Assignments {
         Some(&self.revisions.get(&id)?.task)
     }
 
-    /// A task's stop grace period, if its service or the command that stops it has set one.
+    /// A task's stop grace period, unless it is the usual one.
     pub(crate) fn grace(&self, task: &Task) -> Option<Duration> {
-        if let Some(timeout_ms) = task.stop_terms.and_then(|terms| terms.timeout_ms) {
-            return Some(Duration::from_millis(timeout_ms));
-        }
-        let grace = self.spec(task)?.container.stop_grace_ms?;
-        Some(Duration::from_millis(grace))
+        let terms = task.stop_terms.unwrap_or_default();
+        let own = || self.spec(task)?.container.stop_grace_ms;
+        let default = terms.is_group_member.then_some(MEMBER_GRACE_PERIOD);
+        terms
+            .timeout_ms
+            .or_else(own)
+            .map(Duration::from_millis)
+            .or(default)
     }
 
     /// Everything needed to run a task, or the missing dependency.

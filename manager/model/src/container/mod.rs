@@ -160,11 +160,7 @@ impl ContainerSpec {
     /// A mount of data that the container writes and that outlives it. Two containers that have it
     /// should not run at the same time.
     pub fn written_data(&self) -> Option<&MountSpec> {
-        self.mounts.iter().find(|mount| match mount.kind() {
-            MountKind::Bind => !mount.read_only && !mount.source.ends_with(".sock"),
-            MountKind::Volume => !mount.read_only && !mount.source.is_empty(),
-            MountKind::Tmpfs | MountKind::Files | MountKind::Image => false,
-        })
+        self.mounts.iter().find(|mount| mount.is_written_data())
     }
 
     /// Returns the images that a node needs for the container: those that it
@@ -265,6 +261,15 @@ pub struct MountSpec {
 }
 
 impl MountSpec {
+    /// Whether it is a named volume or a path of the node, and may be written to.
+    pub fn is_written_data(&self) -> bool {
+        match self.kind() {
+            MountKind::Bind => !self.read_only && !self.source.ends_with(".sock"),
+            MountKind::Volume => !self.read_only && !self.source.is_empty(),
+            MountKind::Tmpfs | MountKind::Files | MountKind::Image => false,
+        }
+    }
+
     /// Returns the name of the image, if it mounts one.
     pub fn image(&self) -> Option<&str> {
         (self.kind() == MountKind::Image).then_some(&self.source)

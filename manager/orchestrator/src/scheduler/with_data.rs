@@ -14,6 +14,7 @@ use super::group::Group;
 use super::selector::NodeSelector;
 use super::{Decision, PendingTask, Scheduler, room, unallocated};
 use crate::data::{self, Locator};
+use crate::groups;
 use crate::pod::{self, Home};
 use crate::service::slots::{SlotTasks, Slots, node_name};
 
@@ -96,21 +97,30 @@ impl<'a> DataPlacement<'a> {
             Home::Anchor => pod::refusal(view, service, &others, node),
             _ => None,
         };
-        let choose = |only: Option<&str>| {
+        let choose = |is_wanted: &dyn Fn(&Node) -> bool| {
             let allows = |node: &Node| {
-                only.is_none_or(|id| id == node.id)
-                    && location.allows(&node.id)
-                    && pod_refusal(node).is_none()
+                is_wanted(node) && location.allows(&node.id) && pod_refusal(node).is_none()
             };
             NodeSelector::new(nodes, group, &allows, &replaced, now).next(nodes, group)
         };
+        let choose_on = |node_id: &str| choose(&|node| node.id == node_id);
+        let choose_apart = || {
+            let peers = groups::Group::of(view, service)?;
+            let members_on = |node: &Node| peers.members_on(&self.ahead, &node.id);
+            let counts: BTreeSet<usize> =
+                view.nodes().iter().map(|node| members_on(node)).collect();
+            counts
+                .into_iter()
+                .find_map(|count| choose(&|node| members_on(node) == count))
+        };
         let place = match home {
-            Home::With(node_id, _) => choose(Some(node_id)),
+            Home::With(node_id, _) => choose_on(node_id),
             _ => pending[0]
                 .preferred
-                .and_then(|node_id| choose(Some(node_id)))
-                .or_else(|| choose(Some(&nearby?.node_id)))
-                .or_else(|| choose(None)),
+                .and_then(choose_on)
+                .or_else(|| choose_on(&nearby?.node_id))
+                .or_else(choose_apart)
+                .or_else(|| choose(&|_| true)),
         };
         let place = place.or_else(|| {
             let place = nodes.find(location.last_resort(view, spec)?)?;

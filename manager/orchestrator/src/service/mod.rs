@@ -15,7 +15,8 @@
 //! - [`one_off`] has the jobs of `compose run`.
 //! - `rebalance` moves tasks to new nodes, if that is requested or they all share one.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
-//!   revision. `proof` has what a release must show before it replaces the old one.
+//!   revision. `proof` has what a release must show before it replaces the old one, and
+//!   `group_turns` lets the members of a group stop one at a time.
 //! - `both_sides` keeps the old and the new tasks while a release runs them beside each other.
 //! - `releases` holds new tasks back for a snapshot, and keeps a rollback from running old jobs.
 //! - `suspension` stops and pauses services, and starts their containers again.
@@ -32,6 +33,7 @@ mod details;
 mod draft;
 mod folder_copies;
 mod global;
+mod group_turns;
 mod job;
 pub(crate) mod listening;
 mod migration;

@@ -14,7 +14,7 @@ use super::revision::differ_only_in_placement;
 use super::rules::{Rules, update_config};
 use super::slot::replace;
 use super::slots::{SlotTasks, failure, has_ended, is_runnable, serves, slot_name};
-use super::{proof, rollback};
+use super::{group_turns, proof, rollback};
 use crate::rollout::{self, Gate, RolloutContext, RolloutStep, SLOW_AFTER, SlotProgress, Stage};
 use crate::{drain, images};
 
@@ -101,6 +101,8 @@ pub(super) fn continue_rollout<'a>(
         rollout.approved = true;
         step = decide(&rollout, None).0;
     }
+
+    let step = group_turns::limit(draft, kept, &mut rollout, step);
 
     rollout.set_waits_for(match step {
         RolloutStep::Start(_) => RolloutWait::Tasks,

@@ -358,7 +358,12 @@ pub(crate) fn monitor_of(view: &View, service: &Service) -> Duration {
 /// The current update config. A rollback without an order uses that of updates, because whether two
 /// tasks can run together doesn't depend on the direction.
 pub(super) fn update_config(view: &View, service: &Service) -> UpdateConfig {
-    Part::of(view, service).update_config(own_update_config(service))
+    let mut config = own_update_config(service);
+    // Its peers would see one member twice, even if it has no volume.
+    if config.order() == UpdateOrder::Auto && crate::groups::name(&service.spec).is_some() {
+        config.set_order(UpdateOrder::StopFirst);
+    }
+    Part::of(view, service).update_config(config)
 }
 
 fn own_update_config(service: &Service) -> UpdateConfig {

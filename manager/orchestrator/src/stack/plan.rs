@@ -1,9 +1,11 @@
 //! What a deployment changes.
 
-use model::Release;
 use model::release::{MemberRole, Phase};
+use model::{Deployment, Release, ServiceSpec};
 use store::change::Action;
 use store::{Change, Kind};
+
+use crate::groups;
 
 /// What a deployment comes to.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -23,9 +25,13 @@ pub struct DeploymentPlan {
 impl DeploymentPlan {
     /// Returns the release that the plan begins.
     pub fn release(&self) -> Option<&Release> {
+        self.new_deployment()?.release.as_ref()
+    }
+
+    fn new_deployment(&self) -> Option<&Deployment> {
         self.changes.iter().find_map(|change| match &change.action {
             Some(Action::Create(object)) => match &object.kind {
-                Some(Kind::Deployment(deployment)) => deployment.release.as_ref(),
+                Some(Kind::Deployment(deployment)) => Some(deployment.as_ref()),
                 _ => None,
             },
             _ => None,
@@ -92,6 +98,33 @@ impl DeploymentPlan {
             lines.push(format!(
                 "stopped first, because no node has room for another task: {names}"
             ));
+        }
+
+        lines.extend(self.describe_groups());
+        lines
+    }
+
+    /// Names the services of each group that gets new tasks.
+    fn describe_groups(&self) -> Vec<String> {
+        let deployment = self.new_deployment().into_iter();
+        let application: Vec<&ServiceSpec> = deployment
+            .flat_map(|deployment| &deployment.spec.services)
+            .collect();
+
+        let mut lines = Vec::new();
+        for group in groups::of_application(&application) {
+            let names: Vec<&str> = group.services.iter().map(|spec| &*spec.name).collect();
+            let has_new_tasks = self.planned.iter().any(|change| {
+                change.noun == "service"
+                    && change.kind <= ChangeKind::Update
+                    && names.contains(&&*change.name)
+            });
+            if has_new_tasks {
+                let names = names.join(", ");
+                lines.push(format!(
+                    "a group, whose members stop one at a time: {names}"
+                ));
+            }
         }
         lines
     }

@@ -22,6 +22,7 @@ use super::request::{create, plan, unfenced, was_lost_without_leases};
 use super::{backup_jobs, before_release, recovery, rollback};
 use crate::Acks;
 use crate::data;
+use crate::groups::Hold;
 use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
 
@@ -98,15 +99,26 @@ fn next_operation(
     let mut replicated = policies.replicated.iter();
     let failed_over =
         replicated.find_map(|(group, policy)| failover(view, policies, group, policy, now)?.ok());
-    let drained = || {
-        view.volumes()
-            .iter()
-            .find_map(|volume| evacuation(view, policies, volume, now)?.ok())
-    };
     failed_over
-        .or_else(drained)
+        .or_else(|| next_evacuation(view, policies, now, timers))
         .or_else(|| recovery::next(view, policies, now, timers))
         .or_else(|| backup_jobs::next(view, policies, now, timers))
+}
+
+fn next_evacuation(
+    view: &View,
+    policies: &Policies<'_>,
+    now: Timestamp,
+    timers: &mut Plan,
+) -> Option<VolumeOperation> {
+    for volume in view.volumes().iter() {
+        match evacuation(view, policies, volume, now) {
+            Some(Ok(operation)) => return Some(operation),
+            Some(Err(why)) if why.is_brief() => timers.recheck_at(now + TICK),
+            _ => {}
+        }
+    }
+    None
 }
 
 pub(super) fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
@@ -279,6 +291,11 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) ->
         && !has_broken_disk(view, &volume.node_id)
     {
         volume.stay_reason.clear();
+    }
+    // The drain is reported as failed, so it must not go on by itself when that member is back.
+    if let Some(Err(Obstacle::Held(hold @ Hold::Down(_)))) = evacuation(view, policies, known, now)
+    {
+        volume.stay_reason = hold.to_string();
     }
     if let Some(policy) = policies
         .backup(known)

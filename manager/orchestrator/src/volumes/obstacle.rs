@@ -2,6 +2,7 @@
 //! name nodes by their host names.
 
 use crate::data::DataWait;
+use crate::groups::Hold;
 
 /// Why the policy of a volume is not in force.
 pub(super) const LEFT_OUT: &str = "it is neither replicated nor backed up, because another node has an older volume with its name; keep its tasks on one node, or put {{.Task.Slot}} in its name";
@@ -123,9 +124,19 @@ pub(super) enum Obstacle {
     /// A copy or a backup is newer than the volume, and a person has to choose.
     #[error("{0}")]
     Disputed(DataWait),
+    /// A move would stop a member of a group that can't do without it now.
+    #[error("{0}")]
+    Held(Hold),
     /// The stored error of an earlier attempt.
     #[error("{0}")]
     Earlier(String),
+}
+
+impl Obstacle {
+    /// Whether it ends by itself, as soon as another member of a group is ready.
+    pub(super) fn is_brief(&self) -> bool {
+        matches!(self, Obstacle::Held(Hold::Busy(_)))
+    }
 }
 
 /// The reason why a node can't take volumes. The message follows the name of the node.

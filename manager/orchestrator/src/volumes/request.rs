@@ -12,11 +12,12 @@ use safeguards::backup::Location;
 use spec::Timestamp;
 use store::{Change, View};
 
-use super::group::{Group, is_up, named, on_node, operations_on};
+use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on};
 use super::newest::{Newest, dispute, is_ahead, is_lost, newest, offers_replica};
 use super::policy::Policies;
 use super::restore::{restore, source_of};
 use super::target::relocation;
+use crate::groups;
 use crate::service::slots::{NodeCondition, has_lease, node_condition, node_name};
 
 /// A request that can't be carried out.
@@ -211,7 +212,16 @@ pub(super) fn plan<'a>(
             group.volumes.truncate(1);
             group.node_id
         }
-        Move => &relocation(view, &group, &request.to, |_| true)?.id,
+        Move => {
+            let target = relocation(view, &group, &request.to, |_| true)?;
+            // Data on a broken disk is in more danger than the group.
+            if !has_broken_disk(view, group.node_id) {
+                for user in &group.users {
+                    groups::may_stop(view, user.service, user.slot, now).map_err(Obstacle::Held)?;
+                }
+            }
+            &target.id
+        }
         Failover if keeps_volumes => group.node_id,
         Failover => failover_target(view, &group, &request.to)?,
         Restore => {

@@ -8,6 +8,7 @@ use store::View;
 
 use super::group::{Group, is_up};
 use super::newest::{former, has_unknown_volume};
+use crate::groups;
 use crate::scheduler::fits;
 use crate::service::slots::{NodeCondition, condition_of, node_name};
 
@@ -62,6 +63,14 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable
                 why,
             })?;
         }
+        let limit = user.service.spec.task.placement.max_replicas_per_node;
+        let slots = groups::slots_on(view, &user.service.spec, &node.id) as u64;
+        if node.id != group.node_id && limit > 0 && slots >= limit {
+            return Err(Unsuitable::CannotRun {
+                slot: user.name(),
+                why: format!("max_replicas_per_node is {limit}"),
+            });
+        }
         let new_home = |name: &str| user.new_home(view, name, group.node_id);
         if user
             .sources
@@ -98,8 +107,9 @@ fn with_volumes(node: &Node, group: &Group<'_>) -> Node {
     node
 }
 
-/// The best node for a group among those that pass `filter`: the one with the newest replica, or
-/// else with the least data. The error says why each one is unsuitable.
+/// The best node for a group among those that pass `filter`: the one with the newest replica,
+/// then with the fewest [peers](groups) of its users, then with the least data. The error says why
+/// each one is unsuitable.
 pub(super) fn choose<'a>(
     view: &'a View,
     group: &Group<'_>,
@@ -125,9 +135,19 @@ pub(super) fn choose<'a>(
             .filter_map(|volume| volume.on(&node.id))
             .fold(0, |sum: u64, holding| sum.saturating_add(holding.bytes))
     };
+    let peers: Vec<groups::Group<'_>> = group
+        .users
+        .iter()
+        .filter_map(|user| groups::Group::of(view, user.service))
+        .collect();
+    let peers_on = |node: &Node| -> usize {
+        let counts = peers.iter().map(|peers| peers.members_on(view, &node.id));
+        counts.sum()
+    };
     let best = suitable.into_iter().min_by_key(|node| {
         (
             Reverse(group.freshness(view, &node.id)),
+            peers_on(node),
             node.status.short_of_memory,
             bytes(node),
         )

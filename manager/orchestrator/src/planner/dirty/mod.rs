@@ -8,7 +8,7 @@ use model::{Cluster, Network, Node, Service, Task, TaskState};
 use prost::Message;
 use store::{Event, EventKind, EventObject, View};
 
-use crate::{allocator, pod};
+use crate::{allocator, groups, pod};
 
 /// What has to be planned again, and the indexes that are needed to find it.
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ pub(super) struct Dirty {
     redundant: BTreeSet<String>,
     /// Services that scale by themselves.
     scaled: BTreeSet<String>,
+    /// Services whose rollout waits for the other members of a group.
+    awaiting_turn: BTreeSet<String>,
     /// The services that depend on each service name.
     dependents: BTreeMap<String, BTreeSet<String>>,
     /// The names that each service depends on.
@@ -68,6 +70,9 @@ impl Dirty {
 
     /// Marks what has to be planned again after an event.
     pub(super) fn note(&mut self, view: &View, event: &Event) {
+        // There are few of these, and the tasks, nodes and volumes of other services concern them.
+        self.services.extend(self.awaiting_turn.iter().cloned());
+
         let removed = event.kind == EventKind::Removed;
         match &event.object {
             EventObject::Task(task) => self.note_task(view, task, event.kind),
@@ -282,6 +287,9 @@ impl Dirty {
         if service.spec.autoscale.is_some() {
             self.scaled.insert(id.clone());
         }
+        if groups::waits_for_turn(service) {
+            self.awaiting_turn.insert(id.clone());
+        }
         let names: Vec<String> = service
             .spec
             .depends_on
@@ -302,6 +310,7 @@ impl Dirty {
         self.rebalanced.remove(id);
         self.redundant.remove(id);
         self.scaled.remove(id);
+        self.awaiting_turn.remove(id);
         for name in self.depends.remove(id).unwrap_or_default() {
             if let Some(dependents) = self.dependents.get_mut(&name) {
                 dependents.remove(id);

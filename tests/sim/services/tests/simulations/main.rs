@@ -7,6 +7,7 @@ mod deployments;
 mod draining;
 mod failures;
 mod graphs;
+mod groups;
 mod jobs;
 mod lifecycle;
 mod neighbours;
