@@ -15,6 +15,7 @@ fn a_database_moves_with_all_rows_despite_kills_and_goes_back() {
     run("database");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_failed_move_goes_back_and_destroys_nothing() {
     run("failures");

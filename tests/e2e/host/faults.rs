@@ -302,6 +302,7 @@ fn damaged_records_are_reported_and_can_be_removed() {
     host.minictl("network rm hurt fine").ok();
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn directories_of_any_depth_are_measured_and_removed() {
     let mut host = tests::host!();

@@ -144,6 +144,7 @@ fn a_manager_that_is_too_far_away_leaves_the_cluster_as_it_was() {
     cluster.on("node1", "network rm after").ok();
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn two_servers_and_a_distant_witness_survive_the_loss_of_either() {
     let Some(mut cluster) = first_of(3, &["node3:delay=150ms,mtu=1400"]) else {

@@ -126,6 +126,7 @@ fn the_verbs_of_a_project_act_on_a_stack() {
     });
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn the_same_verbs_work_over_ssh() {
     let Some(cluster) = cluster(1, 2) else {

@@ -47,6 +47,7 @@ fn rows(cluster: &Cluster, stack: &str) -> String {
     cluster.on("node1", list).ok().lines().join(" ")
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_nested_volume_is_backed_up_drilled_and_restored_elsewhere() {
     let Some(cluster) = cluster(1, 2) else {

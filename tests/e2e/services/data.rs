@@ -213,6 +213,7 @@ volumes: {data: {external: true, name: precious}}";
     assert_files(&cluster, "s_reader", "rows");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn data_that_has_disappeared_is_not_replaced_by_an_empty_copy() {
     let Some(cluster) = two_hosts() else {

@@ -7,6 +7,7 @@ use crate::services::kit::create;
 
 testkit::module_settings!(tier = ci);
 
+#[testkit::settings(tier = release)]
 #[test]
 fn events_outlive_their_service_a_restart_and_the_manager_that_saw_them() {
     let Some(mut cluster) = Cluster::start_with_options(1, 1, "node1", "--snapshot-every 10")

@@ -47,6 +47,7 @@ fn with_data(managers: usize, workers: usize) -> Option<Cluster> {
     Some(cluster)
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_snapshots() {
     let Some(cluster) = with_data(1, 2) else {
@@ -88,6 +89,7 @@ fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_snapsho
     cluster.sh("node1", left).ok().prints("");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn a_stack_that_fails_gives_back_what_it_has_written() {
     let Some(cluster) = with_data(1, 1) else {

@@ -118,6 +118,7 @@ fn a_volume_that_has_left_with_its_node_is_waited_for() {
     assert_eq!(shop.files_on(home), "row");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn restored_managers_find_a_volume_that_has_moved_since_their_backup() {
     let Some(shop) = Shop::start("true") else {

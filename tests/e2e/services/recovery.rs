@@ -297,6 +297,7 @@ volumes: {{data: {{x-backup: {{BACKUP, without: [/cache]}}}}, cache: , kept: {{x
         .refused(1, &["--take-over"]);
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn volumes_get_their_last_backups_whatever_the_backup_of_the_cluster_knew_of_them() {
     let Some(servers) = Servers::start(2) else {

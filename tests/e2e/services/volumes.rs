@@ -110,7 +110,7 @@ fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
 
 /// Checks a failover after the first writer's daemon is killed, so that only the lease can stop
 /// that writer.
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_failover_has_one_writer_and_skips_a_damaged_copy() {
     let Some(mut lab) = LedgerCluster::start(1, 3) else {

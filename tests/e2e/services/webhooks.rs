@@ -56,6 +56,7 @@ fn wait_for_doctor(cluster: &Cluster, words: &str) {
     });
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn an_alert_is_sent_once_although_the_webhook_fails_and_the_leader_changes() {
     let Some(cluster) = Cluster::start(3, 0) else {

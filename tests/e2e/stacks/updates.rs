@@ -175,7 +175,7 @@ services:
     );
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn a_stack_stops_in_reverse_order() {
     let stack = stack!(1, 1);

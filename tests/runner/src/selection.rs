@@ -16,7 +16,7 @@ const WITHOUT_QUICK_TESTS: &str = "simulation";
 const IN_VIRTUAL_MACHINE: &str = "tests::runtime::unified::";
 
 /// CI must stay under an hour. Don't raise this: a slow test enters CI only if another one leaves.
-const MAX_SLOW_TESTS_IN_CI: usize = 113;
+const MAX_SLOW_TESTS_IN_CI: usize = 81;
 
 /// What was asked for. An empty list doesn't restrict.
 pub(crate) struct Filter<'a> {

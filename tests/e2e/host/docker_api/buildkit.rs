@@ -47,6 +47,7 @@ fn each_form_of_a_secret_works_with_each_builder() {
     job("for one in minictl compose docker; do . $JOBS/../../../e2e/host/build/secrets $one; done");
 }
 
+#[testkit::settings(tier = release)]
 #[test]
 fn docker_builds_as_in_ci() {
     job(". $JOBS/buildx-ci");

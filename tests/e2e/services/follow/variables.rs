@@ -4,7 +4,7 @@ use tests::registry::{PASSWORD, USER};
 
 use super::{on_server, server, start};
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn the_variables_of_the_server_reach_commits_and_deployments_by_hand() {
     on_server(

@@ -73,7 +73,7 @@ fn commands_in_tasks_survive_each_transition() {
     ));
 }
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn all_requests_at_once_survive_each_transition() {
     races(&format!(

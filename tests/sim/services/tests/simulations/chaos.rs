@@ -2,7 +2,7 @@
 
 use world::chaos::live;
 
-#[testkit::settings(tier = ci)]
+#[testkit::settings(tier = release)]
 #[test]
 fn lives_that_seeds_decide_end_well() {
     for seed in 0..16 {

@@ -149,7 +149,7 @@ fn canary(mut spec: ServiceSpec, replicas: u64, for_ms: u64) -> ServiceSpec {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(48) })]
 
-    #[testkit::settings(tier = ci)]
+    #[testkit::settings(tier = release)]
     #[test]
     fn replicas_serve_without_a_gap(
         events in events(),

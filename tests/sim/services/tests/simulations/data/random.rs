@@ -73,7 +73,7 @@ fn apply(world: &mut World, event: Event) {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(32) })]
 
-    #[testkit::settings(tier = ci)]
+    #[testkit::settings(tier = release)]
     #[test]
     fn no_slot_ever_runs_on_a_second_node(seed: u64, step in 1..6_usize, events in events()) {
         let mut world = cluster(seed);

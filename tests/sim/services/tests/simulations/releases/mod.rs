@@ -264,7 +264,7 @@ fn a_release_that_fails_changes_nothing() {
 #[testkit::settings(tier = ci)]
 #[test]
 fn the_leader_may_die_during_a_release() {
-    kill_the_leader_during_releases(7);
+    kill_the_leader_during_releases(15);
 }
 
 #[testkit::settings(tier = release)]
