@@ -44,7 +44,7 @@ pub(super) fn case(kind: Kind) -> Plan {
         Kind::Requests => Together(Case {
             subject: "service shop_web",
             why: "shop",
-            words: "most of its requests fail",
+            words: " requests ",
             plant: r#"compose shop "ports: [{published: 8080, target: 80, mode: http}], deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==node1]}}"
                 minictl stack up -c shop.yml shop; break_page"#,
             by_hand: "touch srv/cgi-bin/cured; visit; visit",

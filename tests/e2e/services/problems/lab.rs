@@ -16,10 +16,11 @@ printf 'Content-Type: text/plain\\r\\n\\r\\npage'
 
 /// Shell functions for the scripts of the cases.
 const FUNCTIONS: &str = r#"
-# Sends twenty requests to the site on port 8080, once it is served.
+# Sends thirty requests to the site on port 8080, once it is served.
 visit() {
     until curl -s -o /dev/null 127.0.0.1:8080; do sleep 0.1; done
-    curl -s '127.0.0.1:8080/cgi-bin/page?[1-20]' >/dev/null
+    # One visitor alone raises no problem.
+    for visitor in 2 3 4; do curl -s --interface 127.0.0.$visitor '127.0.0.1:8080/cgi-bin/page?[1-10]' >/dev/null; done
 }
 # Breaks a page that has worked, and visits it.
 break_page() {
