@@ -115,9 +115,14 @@ pub(crate) fn run_to_end(
     Ok(done)
 }
 
-/// Waits for the end of an operation, and fails if that does.
+/// Waits for the end of an operation, prints its warnings, and fails if it has failed.
 pub(crate) fn follow(client: &Client, id: &str) -> Result<FinishedOperation, Failure> {
-    wait_for_end(client, id)?.require_success(client)
+    let done = wait_for_end(client, id)?;
+    done.operation
+        .warnings
+        .iter()
+        .for_each(|warning| warn(warning));
+    done.require_success(client)
 }
 
 /// The progress of a relocation goes to standard error.

@@ -46,7 +46,7 @@ macro_rules! kinds {
 kinds! {
     /// A container or the tasks of a service crash, are unhealthy, or can't start.
     Failing = "failing", Problem;
-    /// All replicas of a service run on one node, because the others can't take any.
+    /// One node runs all replicas of a service, or half of the members of a group.
     Redundancy = "redundancy", Problem;
     /// An update has paused, or was interrupted.
     Deployment = "deployment", Problem;

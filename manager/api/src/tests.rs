@@ -118,6 +118,7 @@ fn proto_files_and_model_say_the_same() {
         "FailureAction" => model::FailureAction::is_valid(number),
         "UpdateOrder" => model::UpdateOrder::is_valid(number),
         "EndpointRole" => model::EndpointRole::is_valid(number),
+        "MemberState" => model::MemberState::is_valid(number),
         "EndpointState" => model::EndpointState::is_valid(number),
         "EndpointMode" => model::EndpointMode::is_valid(number),
         "PortProtocol" => model::PortProtocol::is_valid(number),

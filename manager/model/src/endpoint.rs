@@ -134,6 +134,41 @@ pub struct ServiceEndpoints {
     /// The front page before a release. A new task gets no visitors while its own is worse.
     #[prost(message, optional, tag = "16")]
     pub expected_page: Option<Page>,
+    /// The slots whose tasks have [addresses of their own](crate::Task::own_addresses), in order.
+    #[prost(message, repeated, tag = "17")]
+    pub members: Vec<MemberEndpoint>,
+}
+
+/// A member of a group. It has its names and addresses whether or not it runs.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct MemberEndpoint {
+    /// Its host name and the name of its container, as far as it has these.
+    #[prost(string, repeated, tag = "1")]
+    pub names: Vec<String>,
+    /// Its IPv4 address on each network.
+    #[prost(message, repeated, tag = "2")]
+    pub addresses: Vec<crate::VirtualAddress>,
+    /// The ID of the node to which these are routed; empty before it has had one.
+    #[prost(string, tag = "3")]
+    pub node_id: String,
+    /// Whether a process has the addresses.
+    #[prost(enumeration = "MemberState", tag = "4")]
+    pub state: i32,
+    /// Whether it is the only slot of its service, whose names are then its own too.
+    #[prost(bool, tag = "5")]
+    pub is_whole_service: bool,
+}
+
+/// Whether a member of a group can be reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
+pub enum MemberState {
+    /// It has no process, so connections to it are refused.
+    Absent = 0,
+    /// Its process runs, although it may not be ready.
+    Live = 1,
+    /// Its process ran when its node stopped answering the managers.
+    Lost = 2,
 }
 
 /// A service on the side of a release that is not current: the new version before the switch, and

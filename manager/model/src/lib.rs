@@ -67,8 +67,8 @@ pub use container::{
     ParsedOptions, ProjectFiles, RegistryAuth,
 };
 pub use endpoint::{
-    Endpoint, EndpointAddress, EndpointRole, EndpointState, Peer, ServiceEndpoints, ServiceNetwork,
-    StandbySide,
+    Endpoint, EndpointAddress, EndpointRole, EndpointState, MemberEndpoint, MemberState, Peer,
+    ServiceEndpoints, ServiceNetwork, StandbySide,
 };
 pub use following::Following;
 pub use gate::{GateWait, Latch};
@@ -99,18 +99,19 @@ pub use secret::{Secret, SecretSpec};
 pub use service::{
     Canary, Dependency, DependencyCondition, EndpointMode, EndpointSpec, GateSpec, Global,
     GlobalJob, OneOff, Replicated, ReplicatedJob, ResourceSpec, RestartCondition, RestartPolicy,
-    Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec, TaskSpec, VirtualAddress,
+    Revision, Service, ServiceAllocation, ServiceMode, ServiceSpec, SlotAddress, TaskSpec,
+    VirtualAddress,
 };
 pub use share::{Share, ShareKind};
 pub use site::{AcmeSettings, CertificateSummary, Issuer, SiteCertificate};
 pub use spec::Timestamp;
 pub use stack::{
-    DataWarnings, Deployment, DeploymentOutcome, GROUP_LABEL, STACK_LABEL, Stack, StackSpec,
-    StartMode,
+    DataWarnings, Deployment, DeploymentOutcome, GROUP_LABEL, IGNORE_DOWN_LABEL, STACK_LABEL,
+    Stack, StackSpec, StartMode,
 };
 pub use storage::NodeStorage;
 pub use suspension::{KeptContainer, Suspension, SuspensionKind};
-pub use task::{Cause, Health, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};
+pub use task::{Cause, Health, Membership, StopPolicy, Task, TaskAddress, TaskState, TaskStatus};
 pub use triggers::{JobSchedule, NotManual, Triggers};
 pub use update::{FailureAction, UpdateConfig, UpdateOrder};
 pub use volume::{

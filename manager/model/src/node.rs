@@ -239,6 +239,9 @@ pub struct NodeShutdown {
     /// Whether the node has reported [`ShutdownPhase::Finished`].
     #[prost(bool, tag = "3")]
     pub is_finished: bool,
+    /// Whether nothing stops yet, because a group can't do without its members on the node.
+    #[prost(bool, tag = "4")]
+    pub is_held: bool,
 }
 
 /// The phase of its host's shutdown, as a node reports it.

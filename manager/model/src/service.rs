@@ -540,6 +540,28 @@ pub struct ServiceAllocation {
     /// Its address on each network that it is attached to.
     #[prost(message, repeated, tag = "2")]
     pub vips: Vec<VirtualAddress>,
+    /// The addresses of its slots, if these may be members of a group and can't use `vips`.
+    #[prost(message, repeated, tag = "3")]
+    pub slot_addresses: Vec<SlotAddress>,
+}
+
+impl ServiceAllocation {
+    /// Returns the addresses of the service and of its slots.
+    pub fn addresses(&self) -> impl Iterator<Item = &VirtualAddress> {
+        let of_slots = self.slot_addresses.iter().map(|of_slot| &of_slot.address);
+        self.vips.iter().chain(of_slots)
+    }
+}
+
+/// The address of one slot on a network. It stays the same when the slot changes its node.
+#[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
+pub struct SlotAddress {
+    /// The number of the slot, from 1.
+    #[prost(uint64, tag = "1")]
+    pub slot: u64,
+    /// The network and the address.
+    #[prost(message, required, tag = "2")]
+    pub address: VirtualAddress,
 }
 
 /// The address of a service on a network.

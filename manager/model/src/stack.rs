@@ -246,6 +246,10 @@ pub const STACK_LABEL: &str = "com.docker.stack.namespace";
 /// The label that `x-group` gives a service: the name of its group, or `false` for none.
 pub const GROUP_LABEL: &str = "mini.group";
 
+/// While a service has this label with the value `true`, the rest of its group doesn't wait for
+/// those of its slots that are down.
+pub const IGNORE_DOWN_LABEL: &str = "mini.group.ignore-down";
+
 impl StackSpec {
     /// The labels that every object of a stack has.
     pub fn labels(name: &str) -> BTreeMap<String, String> {

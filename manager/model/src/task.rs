@@ -94,6 +94,13 @@ pub struct Task {
     /// has set no limit. It stays when a failed release restores the service's old settings.
     #[prost(uint64, tag = "27")]
     pub max_busy_ms: u64,
+    /// The addresses of its slot, which its container gets as its own. Only a member of a group has
+    /// any; the others get theirs from their node.
+    #[prost(message, repeated, tag = "28")]
+    pub own_addresses: Vec<crate::VirtualAddress>,
+    /// Its state in a group whose members surely depend on each other; `None` if it is in none.
+    #[prost(message, optional, tag = "29")]
+    pub membership: Option<Membership>,
     /// The IDs of the tasks whose namespaces or volumes it shares, by the names of their services.
     /// They are set once, when these tasks and this one have the same node.
     #[prost(btree_map = "string, string", tag = "42")]
@@ -129,10 +136,22 @@ pub struct StopPolicy {
     /// Whether it gets SIGKILL at once, even if it is already stopping.
     #[prost(bool, tag = "91")]
     pub kills: bool,
-    /// Whether it is a member of a group, whose peers never close their connections. Unless its
-    /// service says otherwise, it gets no drain, and [`safeguards::stop::MEMBER_GRACE_PERIOD`].
-    #[prost(bool, tag = "4")]
-    pub is_group_member: bool,
+}
+
+/// The state of a task that replicates its data with others.
+///
+/// Its peers never close their connections. So it gets no drain, and
+/// [`safeguards::stop::MEMBER_GRACE_PERIOD`], unless its service says otherwise. Its health check
+/// may fail only because they are away, so its node leaves that decision to the managers.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+#[prost(prost_path = "crate::wire")]
+pub struct Membership {
+    /// Since when it has been unhealthy although its peers are there; `None` if it is not.
+    #[prost(message, optional, tag = "1")]
+    pub unhealthy_since: Option<Timestamp>,
+    /// Whether that has lasted too long, so that it is stopped like any other unhealthy task.
+    #[prost(bool, tag = "2")]
+    pub must_fail: bool,
 }
 
 /// A task's observed state.
@@ -316,6 +335,11 @@ impl TaskState {
 }
 
 impl Task {
+    /// Whether its node leaves it running while its health check fails.
+    pub fn may_be_unhealthy(&self) -> bool {
+        self.membership.is_some_and(|member| !member.must_fail)
+    }
+
     /// Whether it must not start yet, because it restarts another task after a delay.
     pub fn is_delayed(&self, now: Timestamp) -> bool {
         self.delayed_until(now).is_some()

@@ -133,7 +133,7 @@ pub mod endpoints;
 pub mod exposure;
 pub mod following;
 pub mod gate;
-mod groups;
+pub mod groups;
 pub mod handover;
 pub mod images;
 pub mod keys;

@@ -2,8 +2,9 @@
 //!
 //! 1. The node gets no new tasks, and each of its tasks gets a successor, as in a drain. Volumes
 //!    don't move, so the successors of their tasks wait for the node's return.
-//! 2. When no successor is on its way any more, the remaining services are stopped in waves, so
-//!    that each can still reach what it uses.
+//! 2. When no successor is on its way any more, and each [group](crate::groups) can do without its
+//!    members on the node, the remaining services are stopped in waves, so that each can still
+//!    reach what it uses.
 //! 3. The node sends the last changes of its volumes. Then it waits for other nodes that are
 //!    shutting down and need it, for the quorum or for a replica.
 //!
@@ -18,11 +19,16 @@ use spec::Timestamp;
 use store::View;
 
 use crate::data::{self, Locator};
+use crate::groups;
 use crate::scheduler::Scheduler;
 use crate::service::slots::{may_live, node_name};
 
 /// How long a task serves on while its successor starts on another node.
 pub const MOVE_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// How long a host waits for a group. Another server needs less to reboot, and one that was
+/// switched off would be waited for in vain.
+pub const GROUP_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The next step of a shutdown.
 #[derive(Debug, Default, PartialEq)]
@@ -45,10 +51,25 @@ pub fn advance(view: &View, node: &Node, phase: ShutdownPhase, now: Timestamp) -
     });
     shutdown.is_finished = phase == ShutdownPhase::Finished;
 
+    let hold = groups::may_reboot(view, &node.id, now).err();
+    let hold = hold.filter(|_| !shutdown.is_finished && now - shutdown.since < GROUP_TIMEOUT);
+    shutdown.is_held = hold.is_some();
+    if let Some(hold) = hold {
+        return Progress {
+            shutdown: Some(shutdown),
+            waits_for: vec![format!("its group ({hold})")],
+        };
+    }
+
+    // Two nodes that begin at the same moment have to see each other before a member stops.
+    let is_unannounced = node.status.shutdown.is_none()
+        && view
+            .tasks_on(&node.id)
+            .any(|task| task.membership.is_some());
     let remaining = remaining_services(view, node);
     let awaits_successors = now - shutdown.since < MOVE_TIMEOUT
         && view.tasks_on(&node.id).any(|task| is_moving(view, task));
-    if !awaits_successors {
+    if !awaits_successors && !is_unannounced {
         for service in next_wave(view, &remaining) {
             if !shutdown.stopped_services.contains(&service.id) {
                 shutdown.stopped_services.push(service.id.clone());
@@ -186,7 +207,9 @@ fn nodes_that_need(view: &View, node: &Node) -> Vec<String> {
         .collect()
 }
 
+/// A node that is held doesn't count: it may be waiting for the return of the one that asks.
 fn is_stopping(node: &Node) -> bool {
     let shutdown = node.status.shutdown.as_ref();
-    node.status.gets_traffic() && shutdown.is_some_and(|shutdown| !shutdown.is_finished)
+    node.status.gets_traffic()
+        && shutdown.is_some_and(|shutdown| !shutdown.is_finished && !shutdown.is_held)
 }

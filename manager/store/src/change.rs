@@ -20,6 +20,10 @@ pub struct Object {
 
 /// The kinds of objects.
 #[derive(Clone, PartialEq, prost::Oneof)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "most changes are of tasks, so a box would only add an allocation"
+)]
 pub enum Kind {
     /// The cluster.
     #[prost(message, tag = "1")]

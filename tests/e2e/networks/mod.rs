@@ -13,6 +13,7 @@ mod paths;
 mod ports;
 mod reach;
 mod replace;
+mod waiting;
 
 // Clients send requests all the time: two such tests at once would slow each other down.
 testkit::module_settings!(tier = release, speed = slow, load = heavy);

@@ -89,7 +89,11 @@ impl Networks {
         let ip = match (spec.ip, network.driver) {
             // Other nodes know a task by its address, so it can only run again with that one.
             (None, Driver::Overlay) if spec.of_cluster => lease(spec.former_ip)?,
-            (Some(_), _) | (_, Driver::Overlay) => lease(spec.ip)?,
+            (None, Driver::Overlay) => lease(None)?,
+            (Some(address), _) => {
+                network.check_address(address.into(), spec.of_cluster)?;
+                self.state.lease_this(&network, spec.id, address)?
+            }
             (None, _) => lease(spec.former_ip.filter(is_offered)).or_else(|_| lease(None))?,
         };
         match self.make_room(spec, &network, ip, route, warnings) {
@@ -272,7 +276,7 @@ impl Networks {
                 overlay::allow_ipv6(network, &link)?;
                 let alias = format!("{alias} of the cluster");
                 route.set_up_as(name, &owner::alias(&alias, &self.state))?;
-                overlay::set_ipv6(route, network, &link)?;
+                overlay::route_range(route, network, &link)?;
             }
             _ => {
                 if network.has_ipv6() {

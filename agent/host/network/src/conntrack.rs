@@ -22,6 +22,8 @@ use crate::protocol::Protocol;
 pub struct Flow {
     /// The protocol of the flow: TCP or UDP.
     pub protocol: Protocol,
+    /// Where its first packet came from.
+    pub source: (IpAddr, u16),
     /// Where its first packet was sent to.
     pub destination: (IpAddr, u16),
     /// Where its answers come from: the translated destination.
@@ -52,6 +54,11 @@ pub enum FlowFilter<'a> {
 
 /// Deletes flows that `unwanted` picks.
 pub fn forget(filter: FlowFilter, unwanted: impl Fn(&Flow) -> bool) -> Result<()> {
+    take(filter, unwanted).map(drop)
+}
+
+/// Deletes flows that `unwanted` picks, and returns them.
+pub fn take(filter: FlowFilter, unwanted: impl Fn(&Flow) -> bool) -> Result<Vec<Flow>> {
     let socket = open()?;
     let found = list(&socket, filter, unwanted).map_err(Error::system("list", "flows"))?;
     for (flow, known_by) in &found {
@@ -71,7 +78,7 @@ pub fn forget(filter: FlowFilter, unwanted: impl Fn(&Flow) -> bool) -> Result<()
         // At worst, the reply says that the flow has already ended.
         let _ = recv(socket.as_raw_fd(), &mut [0; 4096], MsgFlags::empty());
     }
-    Ok(())
+    Ok(found.into_iter().map(|(flow, _)| flow).collect())
 }
 
 /// How many flows there are that `counted` picks.
@@ -314,6 +321,7 @@ fn read_flow(payload: &[u8]) -> Option<(Flow, FlowKey<'_>)> {
     let reply = read_tuple(answers)?;
     let flow = Flow {
         protocol: question.protocol,
+        source: question.source,
         destination: question.destination,
         answered_by: reply.source,
         tcp_state,

@@ -94,6 +94,16 @@ impl Network {
                 .any(|subnet| subnet.cidr.addr().is_ipv6())
     }
 
+    /// Checks that an endpoint may ask for an address. The cluster may give it any of an overlay
+    /// network, and then routes that to this host.
+    pub fn check_address(&self, address: IpAddr, of_cluster: bool) -> Result<(), Error> {
+        let is_in_range = IpNet::V4(self.subnet).contains(&address);
+        if of_cluster && self.driver == Driver::Overlay && is_in_range {
+            return Ok(());
+        }
+        self.subnet_for(address).map(drop)
+    }
+
     /// The subnet of an endpoint with this address, or why no endpoint can have it.
     pub fn subnet_for(&self, address: IpAddr) -> Result<Subnet, Error> {
         let subnets = self.subnets();

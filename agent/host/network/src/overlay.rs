@@ -91,7 +91,7 @@ impl Networks {
         if let Some(bridge) = route.link(&network.bridge)? {
             let found = route.addresses()?;
             set_addresses(&mut route, network, &endpoints, &bridge, &found)?;
-            set_ipv6(&mut route, network, &bridge)?;
+            route_range(&mut route, network, &bridge)?;
         }
         self.state.define_overlay(network)?;
         self.rewrite()
@@ -187,7 +187,7 @@ impl Networks {
             *found = Interfaces::read(route)?;
         }
         set_addresses(route, network, endpoints, &bridge, &found.addresses)?;
-        set_ipv6(route, network, &bridge)?;
+        route_range(route, network, &bridge)?;
         sysctl::routed(&network.bridge)?;
 
         for endpoint in endpoints {
@@ -337,9 +337,15 @@ pub(crate) fn allow_ipv6(network: &Network, bridge: &Link) -> Result<()> {
     }
 }
 
-/// Gives a bridge that is up an IPv6 address for each IPv4 address. Their prefix covers the whole
-/// network, so packets without a route to another host end at the bridge.
-pub(crate) fn set_ipv6(route: &mut Route, network: &Network, bridge: &Link) -> Result<()> {
+/// Lets all packets for a network end at its bridge, unless they have a route to another host. An
+/// endpoint may have an address that is in no slice. The bridge must be up.
+pub(crate) fn route_range(route: &mut Route, network: &Network, bridge: &Link) -> Result<()> {
+    route.put_link_route(bridge, network.subnet)?;
+    set_ipv6(route, network, bridge)
+}
+
+/// Gives a bridge an IPv6 address for each IPv4 address. Their prefix covers the whole network.
+fn set_ipv6(route: &mut Route, network: &Network, bridge: &Link) -> Result<()> {
     allow_ipv6(network, bridge)?;
     let Some(prefix) = prefix(network, bridge) else {
         return Ok(());

@@ -299,11 +299,13 @@ impl State {
         id: &str,
         wanted: Option<Ipv4Addr>,
     ) -> Result<Ipv4Addr> {
+        if let Some(address) = wanted {
+            network.subnet_for(address.into())?;
+            return self.lease_this(network, id, address);
+        }
+
         let directory = self.leases_dir(network);
         make_dir(&directory)?;
-        if let Some(address) = wanted {
-            return self.lease_this(network, id, address, &directory);
-        }
         // Where the last one was found; a hint, so it need not be safe against a crash.
         let hint = directory.join("last");
         let last = fs::read_to_string(&hint)
@@ -339,15 +341,15 @@ impl State {
         })
     }
 
-    fn lease_this(
+    /// Leases an address, whether or not the network would offer it.
+    pub(crate) fn lease_this(
         &self,
         network: &Network,
         id: &str,
         address: Ipv4Addr,
-        directory: &Path,
     ) -> Result<Ipv4Addr> {
-        network.subnet_for(address.into())?;
-        let file = directory.join(address.to_string());
+        make_dir(&self.leases_dir(network))?;
+        let file = self.lease_file(network, address);
         if claim(&file, id)? {
             return Ok(address);
         }

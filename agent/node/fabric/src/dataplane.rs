@@ -7,12 +7,17 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use network::nft::table::CLUSTER_TABLE;
-use network::{FirewallProblems, Networks, Problem, Protocol, Result, embed_ipv4, sysctl};
+use network::{FirewallProblems, Networks, Problem, Result, sysctl};
 
+use crate::backends::{
+    self, addresses, addresses_on, dead_here, drained, hosts, in_use, ports, routed, without,
+    without_hosts,
+};
 use crate::departed::{self, DepartedBackends};
 use crate::key::PrivateKey;
 use crate::links::Links;
-use crate::model::{Backend, Caller, Fabric, Host};
+use crate::lost_hosts::LostHosts;
+use crate::model::{Caller, Fabric};
 use crate::outages::Outages;
 use crate::snapshot::{self, Snapshot};
 use crate::tables::{DesiredTables, Tables};
@@ -35,8 +40,12 @@ pub struct Dataplane {
     /// Addresses of such backends, each with the time when the managers knew of its death.
     dead_addresses: Vec<(IpAddr, Instant)>,
     departed: DepartedBackends,
+    lost_hosts: LostHosts,
+    /// The addresses of departed backends whose host is gone, each with the time when that was
+    /// found. They refuse connections for a while, so that their clients get a reset.
+    lost_addresses: BTreeMap<IpAddr, Instant>,
     outages: Outages,
-    /// The fabric without withdrawn backends.
+    /// The fabric without withdrawn backends, and without those on dead hosts.
     programmed: Option<Fabric>,
     /// Networks that are not routed here.
     refused: BTreeSet<String>,
@@ -68,6 +77,8 @@ impl Dataplane {
             withdrawn: Vec::new(),
             dead_addresses: Vec::new(),
             departed: DepartedBackends::default(),
+            lost_hosts: LostHosts::default(),
+            lost_addresses: BTreeMap::new(),
             outages: Outages::default(),
             programmed: None,
             refused: BTreeSet::new(),
@@ -105,7 +116,8 @@ impl Dataplane {
     }
 
     fn program_here(&mut self, fabric: &Fabric) -> Result<Vec<String>> {
-        let left = without(fabric, &self.withdrawn);
+        self.check_lost_hosts(fabric)?;
+        let left = self.remaining(fabric);
         let encrypted = |fabric: &Fabric| -> BTreeSet<String> {
             let networks = fabric.networks.iter();
             let encrypted = networks.filter(|(_, network)| network.encrypted);
@@ -141,6 +153,9 @@ impl Dataplane {
     /// Compares the kernel's tables and links with the wanted state, and repairs them if they
     /// differ. Call it from time to time. Returns warnings for people, one sentence each.
     pub fn resync(&mut self) -> Result<Vec<String>> {
+        if let Some(fabric) = self.fabric.clone() {
+            self.check_lost_hosts(&fabric)?;
+        }
         let Some(programmed) = self.programmed.clone() else {
             return Ok(Vec::new());
         };
@@ -228,8 +243,28 @@ impl Dataplane {
         let Some(fabric) = &self.fabric else {
             return Ok(());
         };
-        self.balance(without(fabric, &self.withdrawn))?;
+        self.balance(self.remaining(fabric))?;
         self.store_snapshot()
+    }
+
+    /// Returns a fabric without the backends that this host knows to be dead.
+    fn remaining(&self, fabric: &Fabric) -> Fabric {
+        without_hosts(without(fabric, &self.withdrawn), self.lost_hosts.dead())
+    }
+
+    /// Gives up the backends of hosts that have turned out to be dead, without the grace that
+    /// others get, or takes them back. `newest` says which hosts are lost.
+    fn check_lost_hosts(&mut self, newest: &Fabric) -> Result<()> {
+        let has_changed = self.lost_hosts.update(newest);
+        let Some(fabric) = self.fabric.as_ref().filter(|_| has_changed) else {
+            return Ok(());
+        };
+
+        let gone = addresses_on(fabric, self.lost_hosts.dead());
+        let remaining = self.remaining(fabric);
+        self.tables.put(self.desired_tables(&remaining))?;
+        self.programmed = Some(remaining);
+        flows::reset_lost(&gone)
     }
 
     /// Removes everything: tables, links, snapshot.
@@ -284,6 +319,7 @@ impl Dataplane {
                 }
             }
             flows::forget_unanswered(&gone)?;
+            flows::forget_moved(&backends::moved(before, &fabric))?;
         }
         let draining = drained(&fabric);
         let mut backends = hosts(&fabric);
@@ -303,9 +339,22 @@ impl Dataplane {
     fn end_expired_flows(&mut self) -> Result<()> {
         let in_use = self.programmed.as_ref().map(in_use).unwrap_or_default();
         let now = Instant::now();
-        let expired = self
-            .departed
-            .take_expired(&in_use, now, departed::find_alive);
+        let expired = self.departed.take_expired(&in_use, now, |hosts| {
+            departed::find_alive(hosts, departed::ANSWER)
+        });
+
+        self.lost_addresses
+            .retain(|_, at| now.duration_since(*at) < UNTIL_ALL_KNOW);
+        if let Some(programmed) = self
+            .programmed
+            .as_ref()
+            .filter(|_| !expired.lost.is_empty())
+        {
+            self.lost_addresses
+                .extend(expired.lost.iter().map(|address| (*address, now)));
+            self.tables.put(self.desired_tables(programmed))?;
+            flows::reset_lost(&expired.lost)?;
+        }
         flows::forget_ended(&expired.ended)?;
         flows::forget_dead(&expired.dead)
     }
@@ -314,7 +363,10 @@ impl Dataplane {
         let dead = self.fabric.iter();
         let dead = dead.flat_map(|fabric| dead_here(fabric, &self.withdrawn));
         let known_dead = self.dead_addresses.iter();
-        let known_dead = known_dead.filter(|(_, at)| at.elapsed() < UNTIL_ALL_KNOW);
+        // A single address stays that of its service, which says what its clients get meanwhile.
+        let single: BTreeMap<IpAddr, u32> = backends::single_addresses(fabric).collect();
+        let known_dead = known_dead
+            .filter(|(address, at)| at.elapsed() < UNTIL_ALL_KNOW && !single.contains_key(address));
         let mut departed: BTreeSet<IpAddr> = known_dead
             .map(|(address, _)| *address)
             .chain(dead)
@@ -329,6 +381,12 @@ impl Dataplane {
         });
         let mut departed: BTreeSet<Ipv4Addr> = departed.collect();
         let mut fabric = self.with_callers(fabric);
+        let lost = self.lost_addresses.iter().filter(|(address, at)| {
+            at.elapsed() < UNTIL_ALL_KNOW
+                && !in_use.contains(address)
+                && !single.contains_key(address)
+        });
+        backends::close(&mut fabric, &lost.map(|(address, _)| *address).collect());
         departed.extend(
             self.outages
                 .restore_backends(&mut fabric, &in_use, Instant::now()),
@@ -379,140 +437,5 @@ impl Dataplane {
             refused: self.refused.clone(),
         };
         snapshot.store(&self.snapshot_file)
-    }
-}
-
-/// A fabric without some backends.
-pub(crate) fn without(fabric: &Fabric, withdrawn: &[String]) -> Fabric {
-    let withdrawn: BTreeSet<&str> = withdrawn.iter().map(String::as_str).collect();
-    let mut fabric = fabric.clone();
-    for service in fabric.services.values_mut() {
-        for backends in [&mut service.backends, &mut service.standby.backends] {
-            backends.retain(|name, _| !withdrawn.contains(name.as_str()));
-        }
-    }
-    fabric
-}
-
-/// The addresses of withdrawn backends of this host that a fabric still has.
-fn dead_here(fabric: &Fabric, withdrawn: &[String]) -> BTreeSet<IpAddr> {
-    let withdrawn: BTreeSet<&str> = withdrawn.iter().map(String::as_str).collect();
-    let dead = fabric.backends().filter(|(name, backend)| {
-        backend.host == fabric.own.number && withdrawn.contains(name.as_str())
-    });
-    dead.flat_map(|(_, backend)| addresses_of(fabric, backend))
-        .collect()
-}
-
-/// A fabric without networks that are not routed: their addresses are used for something else here.
-pub(crate) fn routed(fabric: &Fabric, refused: &BTreeSet<String>) -> Fabric {
-    let mut fabric = fabric.clone();
-    fabric.networks.retain(|id, _| !refused.contains(id));
-    for service in fabric.services.values_mut() {
-        service.vips.retain(|id, _| !refused.contains(id));
-        let standby = service.standby.backends.values_mut();
-        for backend in service.backends.values_mut().chain(standby) {
-            backend.addresses.retain(|id, _| !refused.contains(id));
-        }
-    }
-    fabric
-}
-
-/// The addresses of backends that get no new connections.
-fn drained(fabric: &Fabric) -> BTreeSet<IpAddr> {
-    let backends = fabric.backends().map(|(_, backend)| backend);
-    let drained = backends.filter(|backend| !backend.ready);
-    drained.flat_map(|b| addresses_of(fabric, b)).collect()
-}
-
-/// The hosts that addresses of backends are on.
-fn hosts(fabric: &Fabric) -> BTreeMap<IpAddr, &Host> {
-    let backends = fabric.backends().map(|(_, backend)| backend);
-    let hosts = backends.filter_map(|backend| {
-        let host = if backend.host == fabric.own.number {
-            &fabric.own
-        } else {
-            fabric.peers.get(&backend.host)?
-        };
-        Some(addresses_of(fabric, backend).map(move |address| (address, host)))
-    });
-    hosts.flatten().collect()
-}
-
-fn addresses(fabric: &Fabric) -> BTreeSet<IpAddr> {
-    let backends = fabric.backends().map(|(_, backend)| backend);
-    backends.flat_map(|b| addresses_of(fabric, b)).collect()
-}
-
-/// The addresses of all backends, including those that are starting. A host that runs short of
-/// addresses reuses them at once, so these may have been a dead backend's a moment ago.
-fn in_use(fabric: &Fabric) -> BTreeSet<IpAddr> {
-    let starting = fabric
-        .services
-        .values()
-        .flat_map(|service| service.starting.iter().chain(&service.standby.starting));
-    fabric
-        .backends()
-        .chain(starting)
-        .flat_map(|(_, backend)| addresses_of(fabric, backend))
-        .collect()
-}
-
-/// The IPv4 and IPv6 addresses of a backend.
-fn addresses_of(fabric: &Fabric, backend: &Backend) -> impl Iterator<Item = IpAddr> {
-    backend.addresses.iter().flat_map(|(id, address)| {
-        let network = fabric.networks.get(id);
-        let network = network.filter(|_| backend.ipv6.contains(id));
-        let prefix = network.and_then(|network| network.ipv6);
-        let ipv6 = prefix.map(|prefix| embed_ipv4(prefix, *address).into());
-        std::iter::once(IpAddr::V4(*address)).chain(ipv6)
-    })
-}
-
-fn ports(fabric: &Fabric) -> BTreeSet<(Protocol, u16)> {
-    let ports = fabric.services.values().flat_map(|s| &s.ports);
-    ports.map(|port| (port.protocol, port.published)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::table::samples;
-
-    #[test]
-    fn what_is_left() {
-        fn check(withdrawn: &[&str], refused: &[&str], expected: &[&str]) {
-            let withdrawn: Vec<String> = withdrawn.iter().map(|name| (*name).to_owned()).collect();
-            let refused = refused.iter().map(|name| (*name).to_owned()).collect();
-            let left = routed(&without(&samples::three_hosts(), &withdrawn), &refused);
-            let addresses: Vec<String> = addresses(&left).iter().map(IpAddr::to_string).collect();
-            assert_eq!(addresses, expected, "{withdrawn:?} {refused:?}");
-            let networks = left.services.values().flat_map(|s| s.vips.keys());
-            assert!(
-                networks
-                    .chain(left.networks.keys())
-                    .all(|id| !refused.contains(id))
-            );
-            // Ports stay reserved, and refuse connections.
-            assert!(ports(&left).contains(&(Protocol::Udp, 5353)));
-        }
-        check(&[], &[], &["10.20.1.2", "10.20.1.3", "10.20.2.2"]);
-        check(&["web2"], &["vault"], &["10.20.1.2", "10.20.1.3"]);
-        check(&["web1", "web2", "unknown"], &[], &["10.20.1.3"]);
-        check(&[], &["front", "far"], &[]);
-    }
-
-    #[test]
-    fn who_died_here() {
-        fn check(withdrawn: &[&str], expected: &[&str]) {
-            let withdrawn: Vec<String> = withdrawn.iter().map(|name| (*name).to_owned()).collect();
-            let dead = dead_here(&samples::three_hosts(), &withdrawn);
-            let dead: Vec<String> = dead.iter().map(IpAddr::to_string).collect();
-            assert_eq!(dead, expected, "{withdrawn:?}");
-        }
-        check(&[], &[]);
-        check(&["web1", "unknown"], &["10.20.1.2"]);
-        // It is another host's.
-        check(&["web2", "web3"], &["10.20.1.3"]);
     }
 }

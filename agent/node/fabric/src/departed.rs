@@ -17,7 +17,7 @@ const DELIVERY: Duration = Duration::from_secs(35);
 /// 1.4 and 3 s.
 const LOST: Duration = Duration::from_secs(2);
 /// How long a host may take to answer.
-const ANSWER: Duration = Duration::from_millis(250);
+pub(crate) const ANSWER: Duration = Duration::from_millis(250);
 /// How long a host counts as silent: a new leader takes its time before it marks a node as down.
 const SILENT: Duration = Duration::from_secs(30);
 /// The gossip port, which is open between nodes. A host that refuses the connection is alive, too.
@@ -47,7 +47,9 @@ struct Departure {
 /// Backends whose time is over.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Expired {
-    /// The backends of which no connection is kept.
+    /// The backends whose host is gone, so that nothing has told their clients.
+    pub(crate) lost: BTreeSet<IpAddr>,
+    /// The other backends of which no connection is kept.
     pub(crate) dead: BTreeSet<IpAddr>,
     /// Connections that still deliver data are kept.
     pub(crate) ended: BTreeSet<IpAddr>,
@@ -144,7 +146,11 @@ impl DepartedBackends {
             };
             self.departures.insert(*address, departure);
         }
+        let (lost, dead): (BTreeMap<_, _>, BTreeMap<_, _>) = dead
+            .into_iter()
+            .partition(|(_, departure)| departure.host.is_some());
         Expired {
+            lost: lost.into_keys().collect(),
             dead: dead.into_keys().collect(),
             ended: ended.into_keys().collect(),
         }
@@ -152,9 +158,9 @@ impl DepartedBackends {
 }
 
 /// The hosts that are alive, whatever their daemons do: the kernel answers.
-pub(crate) fn find_alive(hosts: BTreeSet<Ipv4Addr>) -> BTreeSet<Ipv4Addr> {
+pub(crate) fn find_alive(hosts: BTreeSet<Ipv4Addr>, timeout: Duration) -> BTreeSet<Ipv4Addr> {
     let is_alive = |host: Ipv4Addr| {
-        let connected = TcpStream::connect_timeout(&(host, GOSSIP_PORT).into(), ANSWER);
+        let connected = TcpStream::connect_timeout(&(host, GOSSIP_PORT).into(), timeout);
         connected.map_or_else(|e| e.kind() == ErrorKind::ConnectionRefused, |_| true)
     };
     std::thread::scope(|scope| {
@@ -194,9 +200,13 @@ mod tests {
             };
             let expired = departed.take_expired(&back, now, find_alive);
             let set = |lasts: &[u8]| lasts.iter().map(|last| address(*last).into()).collect();
-            let dead = set(dead);
-            let ended = set(ended);
-            assert_eq!(expired, Expired { dead, ended }, "{ms} {back:?} {is_alive}");
+            let (lost, dead): (Vec<u8>, Vec<u8>) = dead.iter().partition(|last| **last == 3);
+            let expected = Expired {
+                lost: set(&lost),
+                dead: set(&dead),
+                ended: set(ended),
+            };
+            assert_eq!(expired, expected, "{ms} {back:?} {is_alive}");
             let again = departed.take_expired(&back, now, find_alive);
             assert_eq!(again, Expired::default());
         };

@@ -8,6 +8,8 @@ use network::conntrack::{self, Flow, FlowFilter};
 use network::netlink::Route;
 use network::{Protocol, Result};
 
+use crate::reset;
+
 /// How many connections these addresses of this host serve: TCP connections that can still carry
 /// data, and UDP flows in which something was sent in the last seconds.
 pub fn open(addresses: &BTreeSet<IpAddr>) -> Result<usize> {
@@ -26,6 +28,27 @@ pub(crate) fn forget_dead(addresses: &BTreeSet<IpAddr>) -> Result<()> {
     }
     let is_kept = |flow: &Flow| flow.tcp_state == Some(TCP_TIME_WAIT);
     conntrack::forget(FlowFilter::AnsweredBy(addresses), |flow| !is_kept(flow))
+}
+
+/// Deletes the flows to backends whose host is gone, and lets their clients know. The tables must
+/// no longer lead to these addresses.
+pub(crate) fn reset_lost(addresses: &BTreeSet<IpAddr>) -> Result<()> {
+    if addresses.is_empty() {
+        return Ok(());
+    }
+
+    let mut flows = conntrack::take(FlowFilter::AnsweredBy(addresses), |_| true)?;
+    flows.retain(|flow| flow.protocol == Protocol::Tcp && is_open(flow, 0));
+    reset::provoke(&flows)
+}
+
+/// Deletes the UDP flows of endpoints that have moved to another host with their addresses. The
+/// answers in them would go to the old host for as long as any are sent.
+pub(crate) fn forget_moved(addresses: &BTreeSet<IpAddr>) -> Result<()> {
+    if addresses.is_empty() {
+        return Ok(());
+    }
+    conntrack::forget(FlowFilter::Udp, |flow| addresses.contains(&flow.source.0))
 }
 
 /// Forgets the flows of backends that have ended, and may still deliver what they had written.
@@ -130,6 +153,7 @@ mod tests {
                 } else {
                     Protocol::Udp
                 },
+                source: (IpAddr::V4(Ipv4Addr::LOCALHOST), 40000),
                 destination: (IpAddr::V4(Ipv4Addr::LOCALHOST), 80),
                 answered_by: (IpAddr::V4(Ipv4Addr::LOCALHOST), 80),
                 tcp_state,

@@ -42,6 +42,8 @@
 //! - **A task has one address and no neighbours** (`/32`, with the gateway on the link). All its
 //!   packets are routed, also to a task on the same bridge, so translated addresses are always
 //!   translated back.
+//! - **The address of a group's member is in no node's slice.** It has a route of its own, which
+//!   follows the member. For a service with one task, it is the virtual address.
 //! - **The kernel's state is computed** from a `Fabric` (own host, peers, networks, services).
 //!   `Dataplane` sends the difference to the last state as one netlink transaction. A restarted
 //!   daemon continues from a snapshot, and every 30 s the kernel is compared. Nothing is removed
@@ -59,17 +61,20 @@
 //! | Which way does a packet take to another node? | `links/mod.rs`, `links/` |
 //! | Who encrypts it? | the kernel: `links/encrypted.rs`, `wireguard.rs` |
 //! | What do clients see when a service has just lost its last task? | `outages.rs` |
-//! | What happens to open connections when a task or its node is gone? | `departed.rs` |
+//! | What happens to open connections when a task or its node is gone? | `departed.rs`, `lost_hosts.rs`, `reset.rs` |
 //! | What is left out because the kernel would refuse it? | `agent/node/worker/src/fabric/conflicts.rs`, `agent/host/network/src/nft/kernel.rs` (`replace_most`) |
 
+mod backends;
 mod dataplane;
 mod departed;
 mod flows;
 mod ipv6;
 mod key;
 mod links;
+mod lost_hosts;
 mod model;
 mod outages;
+mod reset;
 mod restore;
 mod snapshot;
 mod table;

@@ -24,6 +24,10 @@ pub struct Fabric {
     /// Hosts that gossip suspects, by number: new connections go to others while there are any.
     #[serde(default)]
     pub silent: BTreeSet<u32>,
+    /// Hosts that are taken for down, by number. Their backends are given up once this host finds
+    /// that too.
+    #[serde(default)]
+    pub lost: BTreeSet<u32>,
     /// The tasks that run on this host, by container ID. The dataplane keeps this itself: see
     /// [`Dataplane::enter`](crate::Dataplane::enter).
     #[serde(default)]
@@ -99,10 +103,24 @@ pub struct Overlay {
     /// IPv6.
     #[serde(default)]
     pub ipv6: Option<Ipv6Addr>,
-    /// Slices and the number of the host that each is routed to, this one included.
+    /// Slices and the number of the host that each is routed to, this one included. A single
+    /// address belongs to one endpoint, and moves with it.
     pub slices: BTreeMap<Ipv4Net, u32>,
     /// Name of its bridge on this host; none if it has no endpoint here.
     pub bridge: Option<String>,
+    /// The addresses of endpoints that are gone. New connections to them are refused.
+    #[serde(default)]
+    pub closed: BTreeSet<Ipv4Addr>,
+}
+
+impl Overlay {
+    /// Returns the addresses that move with their endpoints, each with the number of its host.
+    pub(crate) fn single_addresses(&self) -> impl Iterator<Item = (Ipv4Addr, u32)> {
+        self.slices
+            .iter()
+            .filter(|(slice, _)| slice.prefix_len() == slice.max_prefix_len())
+            .map(|(slice, host)| (slice.addr(), *host))
+    }
 }
 
 /// A service whose connections are balanced.

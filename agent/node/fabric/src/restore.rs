@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use network::{Networks, Result};
 
-use crate::dataplane::{routed, without};
+use crate::backends::{routed, without};
 use crate::snapshot::{self, Snapshot};
 use crate::table;
 use crate::tables::{DesiredTables, Tables};

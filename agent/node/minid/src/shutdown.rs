@@ -99,6 +99,7 @@ impl HostShutdown {
         let began = Instant::now();
         let mut replied_at = began;
         let mut replies = self.progress.subscribe();
+        let mut logged = Vec::new();
 
         while worker.time_without_managers() < SESSION_TIMEOUT
             && replied_at.elapsed() < REPLY_TIMEOUT
@@ -115,6 +116,9 @@ impl HostShutdown {
                     return Ok(());
                 } else if began.elapsed() > limit {
                     return Err(WaitError::Timeout(progress.waits_for));
+                } else if progress.waits_for != logged {
+                    logged = progress.waits_for;
+                    tracing::info!(waits_for = logged.join(", "), "the shutdown waits");
                 }
             }
             sleep(POLL_INTERVAL).await;

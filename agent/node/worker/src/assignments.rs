@@ -133,7 +133,7 @@ impl Assignments {
                 .iter()
                 .any(|other| other.task_id != task.id && other.state() == EndpointState::Ready);
         }
-        if plan.terms.is_group_member && !plan.is_site {
+        if task.membership.is_some() && !plan.is_site {
             plan.drain_timeout.get_or_insert(Duration::ZERO);
         }
         if let Some(timeout) = plan.terms.timeout_ms.map(Duration::from_millis) {
@@ -161,7 +161,7 @@ impl Assignments {
     pub(crate) fn grace(&self, task: &Task) -> Option<Duration> {
         let terms = task.stop_terms.unwrap_or_default();
         let own = || self.spec(task)?.container.stop_grace_ms;
-        let default = terms.is_group_member.then_some(MEMBER_GRACE_PERIOD);
+        let default = task.membership.map(|_| MEMBER_GRACE_PERIOD);
         terms
             .timeout_ms
             .or_else(own)

@@ -164,7 +164,9 @@ impl Entry {
     /// Returns true once, when it has stopped serving but may still get traffic.
     pub(crate) fn stops_serving(&mut self) -> bool {
         let health = self.observed.health();
-        let serves = health.is_some_and(|health| health != Health::Unhealthy);
+        // The peers of a member have to reach it, so that it can become healthy again.
+        let serves = health
+            .is_some_and(|health| health != Health::Unhealthy || self.wanted.may_be_unhealthy);
         let has_served = self.status.running_since.is_some() && !self.status.state().is_final();
         if serves || self.withdrawn || !has_served {
             return false;

@@ -100,6 +100,7 @@ impl Upgrade {
         }
 
         if let Some(step) = steps.iter().find(|step| step.ends_command) {
+            self.wait_for_groups(step)?;
             Server::of(&step.node)?.reboot(log_in(&step.node)?.boot_id())?;
         }
         Ok(())
@@ -126,6 +127,9 @@ impl Upgrade {
         };
         if step.reboots {
             server.check_units()?;
+            if let Some(hold) = view.group_hold.filter(|hold| hold.needs_person) {
+                refuse(&[format!("{} can't reboot: {}", step.name(), hold.reason)])?;
+            }
             step.ends_command = is_this_host(&facts);
             step.outages.extend(view.immovable_tasks);
         }
@@ -166,6 +170,7 @@ impl Upgrade {
         if boot_id == facts.boot_id() {
             self.move_volumes(step)?;
             self.wait_until_healthy()?;
+            self.wait_for_groups(step)?;
             server.report("rebooting");
             server.reboot(boot_id)?;
         }
@@ -213,6 +218,15 @@ impl Upgrade {
             }
         }
         Ok(())
+    }
+
+    /// Waits until each group can do without its members on the node that is to reboot.
+    fn wait_for_groups(&self, step: &Step) -> Result<(), Error> {
+        wait(self.timeout, || {
+            let (_, view) = get_node(&self.client()?, &step.node.id)?;
+            view.group_hold
+                .map_or(Ok(()), |hold| Err(Error::Unhealthy(hold.reason)))
+        })
     }
 
     fn wait_for_return(&self, server: &Server) -> Result<(), Error> {

@@ -91,6 +91,10 @@ pub struct Volume {
     /// ends with the next restore, or when a drill passes.
     #[prost(string, optional, tag = "41")]
     pub doubt: Option<String>,
+    /// The ID of the node that it returns to when that is active again. It is set if a drain had to
+    /// put two members of a group on one node.
+    #[prost(string, optional, tag = "42")]
+    pub returns_to: Option<String>,
 }
 
 /// What a restored cluster knows about a volume of the cluster that it was restored from.

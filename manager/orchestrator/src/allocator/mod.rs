@@ -4,8 +4,9 @@
 //! that hosts use are skipped.
 //!
 //! In the range of a network, services get single addresses from the beginning, and nodes get
-//! slices from the end, from which they give addresses to their tasks. If something can't be
-//! allocated, the object's `error` says why, and it is allocated as soon as something is free.
+//! slices from the end, from which they give addresses to their tasks. The members of a group have
+//! addresses of their services instead. If something can't be allocated, the object's `error` says
+//! why, and it is allocated as soon as something is free.
 
 mod error;
 mod hosts;

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::error::AllocationError;
 use ipnet::Ipv4Net;
-use model::{EndpointMode, Network, Service, ServiceAllocation, VirtualAddress};
+use model::{EndpointMode, Network, Service, ServiceAllocation, SlotAddress, VirtualAddress};
 use store::{Change, View};
 
 use super::networks::{Networks, ids_by_name};
@@ -14,6 +15,7 @@ use super::ports::{Ports, kept_ports};
 use super::slices::{self, AddressShortages};
 use super::{attach_ingress, attached_networks, find_network, is_published, publishes};
 use crate::Plan;
+use crate::groups::addresses::slots_in_need;
 
 /// Allocates addresses and ports to services. The plan contains those whose allocation or `error`
 /// changes.
@@ -37,8 +39,8 @@ pub(super) fn allocate(
     let mut addresses = Addresses::new(view, networks);
     // A service that is being removed keeps its addresses until it is gone, but not its ports.
     for service in view.services().iter().filter(|service| service.removing) {
-        for vip in &service.allocation.vips {
-            addresses.take(vip);
+        for address in service.allocation.addresses() {
+            addresses.take(address);
         }
     }
     // Existing allocations are kept before new ones are made.
@@ -52,16 +54,31 @@ pub(super) fn allocate(
             networks,
         );
         let vips: Vec<_> = vips.into_iter().filter(|vip| addresses.take(vip)).collect();
-        asks.push((service, network_ids, vips));
+        let mut slot_addresses = kept_slot_addresses(
+            service,
+            network_ids.as_deref().unwrap_or_default(),
+            networks,
+        );
+        slot_addresses.retain(|of_slot| addresses.take(&of_slot.address));
+        asks.push((service, network_ids, vips, slot_addresses));
     }
-    for (service, network_ids, vips) in asks {
+    for address in slices::held_by_tasks(view) {
+        addresses.take(address);
+    }
+
+    for (service, network_ids, vips, mut slot_addresses) in asks {
         let given = network_ids.and_then(|network_ids| {
             let vips = addresses.allocate(service, &network_ids, vips.clone(), networks)?;
             let ports = ports.allocate(service)?;
             for vip in &vips {
                 addresses.take(vip);
             }
-            Ok(ServiceAllocation { ports, vips })
+            addresses.allocate_slots(service, &network_ids, &mut slot_addresses, networks)?;
+            Ok(ServiceAllocation {
+                ports,
+                vips,
+                slot_addresses: slot_addresses.clone(),
+            })
         });
         let (allocation, error) = match given {
             Ok(allocation) => {
@@ -72,7 +89,12 @@ pub(super) fn allocate(
             }
             Err(error) => {
                 let ports = kept_ports(service).into_iter().flatten().collect();
-                (ServiceAllocation { ports, vips }, error.to_string())
+                let kept = ServiceAllocation {
+                    ports,
+                    vips,
+                    slot_addresses,
+                };
+                (kept, error.to_string())
             }
         };
         if service.allocation != allocation || service.error != error {
@@ -116,7 +138,11 @@ pub(super) fn is_allocated(view: &View, service: &Service) -> bool {
             };
             let addressed = service.spec.endpoint.mode() == EndpointMode::Dnsrr
                 || service.allocation.vips.iter().any(has);
-            !network.subnet.is_empty() && addressed
+            let of_slots = service.allocation.slot_addresses.iter();
+            let of_slots = of_slots.filter(|of_slot| of_slot.address.network_id == network.id);
+            !network.subnet.is_empty()
+                && addressed
+                && of_slots.count() as u64 == slots_in_need(&service.spec)
         })
     });
     ports_given && attached
@@ -172,6 +198,30 @@ fn kept_vips(service: &Service, network_ids: &[&str], networks: &Networks) -> Ve
         .filter(needed)
         .cloned()
         .collect()
+}
+
+/// The addresses that the slots of a service have and still need.
+fn kept_slot_addresses(
+    service: &Service,
+    network_ids: &[&str],
+    networks: &Networks,
+) -> Vec<SlotAddress> {
+    let fits = |on: &VirtualAddress| {
+        let range = networks
+            .get(&on.network_id)?
+            .subnet
+            .parse::<Ipv4Net>()
+            .ok()?;
+        Some(range.contains(&on.address.parse::<Ipv4Addr>().ok()?))
+    };
+
+    let mut kept = service.allocation.slot_addresses.clone();
+    kept.retain(|of_slot| {
+        of_slot.slot <= slots_in_need(&service.spec)
+            && network_ids.contains(&of_slot.address.network_id.as_str())
+            && fits(&of_slot.address) == Some(true)
+    });
+    kept
 }
 
 /// The addresses that services request, by network ID.
@@ -248,17 +298,10 @@ impl Addresses {
             if !balanced || kept.iter().any(|vip| vip.network_id == *id) {
                 continue;
             }
-            let taken = self.taken.get(*id);
-            let parts = self.parts.get(*id).map_or(&[][..], Vec::as_slice);
-            let is_free = |address: &u32| {
-                taken.is_none_or(|taken| !taken.contains(address))
-                    && !slices::is_given(parts, *address)
-            };
-            // Skips the network address, and the one that people expect to be the gateway.
-            let usable = u32::from(range.network()) + 2..u32::from(range.broadcast());
             if let Some(requested) = requested_address(service, network) {
                 let found = requested.parse::<Ipv4Addr>().ok();
-                let Some(address) = found.filter(|address| usable.contains(&u32::from(*address)))
+                let Some(address) =
+                    found.filter(|address| usable(range).contains(&u32::from(*address)))
                 else {
                     return Err(AllocationError::AddressOutside {
                         name: name.to_owned(),
@@ -266,7 +309,7 @@ impl Addresses {
                         requested: requested.to_owned(),
                     });
                 };
-                if !is_free(&address.into()) {
+                if !self.is_free(id, address.into()) {
                     return Err(AllocationError::AddressTaken {
                         requested: requested.to_owned(),
                         name: name.to_owned(),
@@ -278,24 +321,70 @@ impl Addresses {
                 });
                 continue;
             }
-            let asked_for = self.requested.get(*id);
-            let mut usable = usable;
-            let address = usable
-                .find(|address| {
-                    is_free(address)
-                        && asked_for.is_none_or(|requested| !requested.contains(address))
-                })
-                .ok_or_else(|| AllocationError::NetworkFull {
-                    name: name.to_owned(),
-                    range,
-                })?;
-            new.push(VirtualAddress {
-                network_id: (*id).to_owned(),
-                address: Ipv4Addr::from(address).to_string(),
-            });
+            new.push(self.first_free(network, range)?);
         }
         kept.extend(new);
         kept.sort_by_key(|vip| network_ids.iter().position(|id| *id == vip.network_id));
         Ok(kept)
     }
+
+    /// Adds the addresses that the slots of a service lack, and takes them.
+    fn allocate_slots(
+        &mut self,
+        service: &Service,
+        network_ids: &[&str],
+        given: &mut Vec<SlotAddress>,
+        networks: &Networks,
+    ) -> Result<(), AllocationError> {
+        for network in network_ids.iter().filter_map(|id| networks.get(*id)) {
+            // `allocate` has refused a network without a range.
+            let Ok(range) = network.subnet.parse::<Ipv4Net>() else {
+                continue;
+            };
+
+            for slot in 1..=slots_in_need(&service.spec) {
+                let is_own = |known: &SlotAddress| {
+                    known.slot == slot && known.address.network_id == network.id
+                };
+                if !given.iter().any(is_own) {
+                    let address = self.first_free(network, range)?;
+                    self.take(&address);
+                    given.push(SlotAddress { slot, address });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the lowest address of a network that no service has or requests.
+    fn first_free(
+        &self,
+        network: &Network,
+        range: Ipv4Net,
+    ) -> Result<VirtualAddress, AllocationError> {
+        let requested = self.requested.get(&network.id);
+        let address = usable(range)
+            .filter(|address| requested.is_none_or(|requested| !requested.contains(address)))
+            .find(|address| self.is_free(&network.id, *address))
+            .ok_or_else(|| AllocationError::NetworkFull {
+                name: network.spec.name.clone(),
+                range,
+            })?;
+
+        Ok(VirtualAddress {
+            network_id: network.id.clone(),
+            address: Ipv4Addr::from(address).to_string(),
+        })
+    }
+
+    fn is_free(&self, network_id: &str, address: u32) -> bool {
+        let taken = self.taken.get(network_id);
+        let parts = self.parts.get(network_id).map_or(&[][..], Vec::as_slice);
+        taken.is_none_or(|taken| !taken.contains(&address)) && !slices::is_given(parts, address)
+    }
+}
+
+/// Skips the network address, and the one that people expect to be the gateway.
+fn usable(range: Ipv4Net) -> Range<u32> {
+    u32::from(range.network()) + 2..u32::from(range.broadcast())
 }

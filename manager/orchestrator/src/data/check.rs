@@ -246,7 +246,7 @@ fn waiting_slots(view: &View, locator: &Locator, service: &Service, warnings: &m
     for &slot in slots.range(..=slot_count(service)) {
         let name = format!("{}.{slot}", spec.name);
         let location = locator.locate(view, service, &spec.task, slot);
-        if let Some(wait) = location.wait(view, &spec.task, &name) {
+        if let Some(wait) = location.wait(view, service, &spec.task, &name) {
             warnings.push(format!("a new task of {name} can't start: {wait}"));
         }
     }

@@ -34,6 +34,6 @@ pub(crate) fn global_job_wait(view: &View, service: &Service) -> Option<String> 
         return None;
     }
     let task = &service.spec.task;
-    let wait = of_global_job(view, service, task).wait(view, task, &service.spec.name)?;
+    let wait = of_global_job(view, service, task).wait(view, service, task, &service.spec.name)?;
     Some(wait.reason)
 }

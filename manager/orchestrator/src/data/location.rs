@@ -17,6 +17,7 @@ use super::{
     DataMount, Source, is_active, is_path, is_stranded, may_have_data, mounts, node_of, own_claim,
     pod_slots, slot_count, spec_of, suits,
 };
+use crate::groups::Group;
 use crate::service::slots::{NodeCondition, condition_and_node, node_name};
 
 /// The names of nodes, by ID.
@@ -437,7 +438,13 @@ impl Location {
     }
 
     /// Why a slot can't run until a person acts or a node returns; `None` if a node may take it.
-    pub(crate) fn wait(&self, view: &View, task: &TaskSpec, slot_name: &str) -> Option<DataWait> {
+    pub(crate) fn wait(
+        &self,
+        view: &View,
+        service: &Service,
+        task: &TaskSpec,
+        slot_name: &str,
+    ) -> Option<DataWait> {
         let obstacle = |id: &str| {
             let (condition, node) = condition_and_node(view, id);
             let text = match condition {
@@ -493,6 +500,10 @@ impl Location {
             });
         }
         let advice = match (self.access, blocked.and_then(|need| need.followed.as_ref())) {
+            (Some(DataAccess::Owner), _) if Group::certain(view, service).is_some() => format!(
+                "let that node run it again; if it is lost for good, remove this member from its group with the database's own tools, and add it again after {}",
+                command(slot_name)
+            ),
             (Some(DataAccess::Owner), _) | (Some(DataAccess::Job), None) => {
                 format!(
                     "let that node run it again, or start it elsewhere without that data: {}",
@@ -541,21 +552,21 @@ pub fn wait_of(view: &View, task: &Task) -> Option<DataWait> {
     }
     let spec = spec_of(view, service, task);
     let location = Locator::new(view).locate(view, service, spec, task.slot);
-    location.wait(view, spec, &task.name(&service.spec.name))
+    location.wait(view, service, spec, &task.name(&service.spec.name))
 }
 
 /// Whether the volumes of a task are being moved or restored.
 pub(crate) fn is_relocated(view: &View, task: &Task) -> bool {
-    let service = view
-        .services()
-        .get(&task.service_id)
-        .filter(|_| !view.operations().is_empty());
-    service.is_some_and(|service| {
-        Locator::new(view)
-            .locate(view, service, spec_of(view, service, task), task.slot)
-            .relocation
-            .is_some()
-    })
+    relocation_phase(view, task).is_some()
+}
+
+/// Returns how far the move or the restore of a task's volumes is.
+pub(crate) fn relocation_phase(view: &View, task: &Task) -> Option<OperationPhase> {
+    let service = view.services().get(&task.service_id);
+    let service = service.filter(|_| !view.operations().is_empty())?;
+    Locator::new(view)
+        .locate(view, service, spec_of(view, service, task), task.slot)
+        .relocation
 }
 
 /// The tasks that still run on a drained node because their data is there, one line for each.

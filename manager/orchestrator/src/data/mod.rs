@@ -53,7 +53,7 @@ pub(crate) use check::{abandoned, check, left_behind, renamed_volumes};
 pub(crate) use claims::{claim_for, claim_on, put, record};
 pub(crate) use error::DataError;
 pub(crate) use global_jobs::{global_job_fits, global_job_wait};
-pub(crate) use location::{Location, Locator, is_relocated};
+pub(crate) use location::{Location, Locator, is_relocated, relocation_phase};
 pub use location::{kept_by_drain, wait_of};
 pub use moves::{MoveError, SlotMove, move_slot};
 pub use project_files::nodes_with_files;

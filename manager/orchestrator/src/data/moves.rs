@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use model::volume::Inheritance;
 use model::{ClaimState, DataAccess, DataClaim, Node, Service, Volume};
+use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use super::advice::volume_on;
 use super::claims::{new_claim, put};
 use super::users::leaving;
 use super::{DataMount, Locator, Source, mounts, node_of, own_claim, slot_count, user_of};
+use crate::groups::{self, Group, Hold};
 use crate::scheduler;
 use crate::service::rerun;
 use crate::service::slots::{NodeCondition, node_condition, node_name};
@@ -43,6 +45,9 @@ pub enum MoveError {
         "volume {0} is coming back from its backups; to give it up all the same, add `--only {0}`"
     )]
     AwaitsRestore(String),
+    /// The slot is a member of a group that can't do without it now.
+    #[error("{0}; then repeat the command")]
+    Held(#[from] Hold),
     /// The node can't run the service.
     #[error("{node} can't run {slot}: {reason}")]
     Unsuitable {
@@ -64,6 +69,7 @@ pub fn move_slot(
     slot: Option<u64>,
     node: &Node,
     only: &[String],
+    now: Timestamp,
 ) -> Result<SlotMove, MoveError> {
     let name = &service.spec.name;
     let slot = match (slot, slot_count(service)) {
@@ -93,6 +99,7 @@ pub fn move_slot(
     };
     if let Some(revision) = view.revision(&service.id, service.revision) {
         scheduler::fits(view, revision, node).map_err(unsuitable)?;
+        scheduler::has_room_for(view, revision, slot, node).map_err(unsuitable)?;
     }
     if let Some(unknown) = only
         .iter()
@@ -160,6 +167,11 @@ pub fn move_slot(
     }
     moved.warnings.extend(staying);
     if !moved.changes.is_empty() {
+        groups::may_stop(view, service, slot, now)?;
+        if Group::certain(view, service).is_some() {
+            moved.warnings.push(groups::rewind_warning(&slot_name));
+        }
+
         let undone = rerun::undo_all(view, &[service]);
         moved.changes.extend(undone.changes);
         moved.warnings.extend(undone.warnings);

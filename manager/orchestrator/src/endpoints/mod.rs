@@ -6,17 +6,21 @@ use std::sync::Arc;
 
 use model::site::SiteKeys;
 use model::{
-    Endpoint, EndpointAddress, EndpointRole, EndpointState, Network, PortSpec, Service,
-    ServiceEndpoints, ServiceNetwork, ServiceSpec, StandbySide, Task, TaskState, http,
+    Endpoint, EndpointAddress, EndpointRole, EndpointState, Health, MemberEndpoint, MemberState,
+    Network, PortSpec, Service, ServiceEndpoints, ServiceNetwork, ServiceSpec, StandbySide, Task,
+    TaskState, http,
 };
 use store::View;
 
 use crate::allocator::{self, INGRESS};
-use crate::service::slots::Slots;
+use crate::service::slots::{Slots, may_live};
 use crate::sides::{Part, Routes};
 
 /// Nodes receive the labels of a service that begin with this.
 const OPTION_PREFIX: &str = "mini.";
+
+/// The number of characters of a container's ID that are its default host name.
+const SHORT_ID_LENGTH: usize = 12;
 
 /// How a service is reached; `None` if it is on no network of the cluster.
 pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
@@ -96,7 +100,59 @@ pub fn of(view: &View, service: &Service) -> Option<ServiceEndpoints> {
         expected_page: part
             .expected_page()
             .or_else(|| crate::moves::expected_page(view, service)),
+        members: all
+            .iter()
+            .filter_map(|slot| member(view, service, slot))
+            .collect(),
     })
+}
+
+/// Describes a slot whose tasks have addresses of their own. These lead to the oldest task that may
+/// run, so they reach its successor's node just before that starts.
+fn member(view: &View, service: &Service, slot: &[&Task]) -> Option<MemberEndpoint> {
+    let newest_first = || slot.iter().rev();
+    let task = slot
+        .iter()
+        .find(|task| may_live(view, task))
+        .or_else(|| newest_first().find(|task| !task.node_id.is_empty()))
+        .or(slot.last())
+        .filter(|task| !task.own_addresses.is_empty())?;
+
+    // An address that the service has given up may be another one's when the task has ended.
+    let mut addresses = task.own_addresses.clone();
+    if task.status.state().is_final() {
+        addresses.retain(|own| service.allocation.addresses().any(|kept| kept == own));
+    }
+    let node = view.nodes().get(&task.node_id);
+    let state = match node {
+        Some(node) if task.is_live() && node.status.gets_traffic() => MemberState::Live,
+        Some(_) if task.is_live() => MemberState::Lost,
+        _ => MemberState::Absent,
+    };
+
+    Some(MemberEndpoint {
+        names: member_names(view, service, task),
+        addresses,
+        node_id: task.node_id.clone(),
+        state: state.into(),
+        is_whole_service: task.slot == 1 && crate::data::slot_count(service) == 1,
+    })
+}
+
+/// Returns all names that a member may tell its peers.
+fn member_names(view: &View, service: &Service, task: &Task) -> Vec<String> {
+    // Without a host name, a container has the start of its ID.
+    let short_id = task.status.container_id.get(..SHORT_ID_LENGTH);
+    let host = hostname(view, service, task).or(short_id.map(str::to_owned));
+    let revision = view.revision(&service.id, task.revision);
+    let domain = revision.map(|revision| &revision.task.container.domainname);
+    let qualified = host
+        .as_ref()
+        .zip(domain.filter(|domain| !domain.is_empty()))
+        .map(|(host, domain)| format!("{host}.{domain}"));
+
+    let names = [host, qualified, container_name(view, service, task)];
+    names.into_iter().flatten().collect()
 }
 
 fn is_ready(endpoint: &Endpoint) -> bool {
@@ -135,11 +191,23 @@ fn starting(view: &View, service: &Service, tasks: &Slots<'_>) -> Vec<Endpoint> 
     let mut endpoints: Vec<Endpoint> = tasks
         .tasks()
         .iter()
-        .filter(|task| is_coming(view, task) && task.status.state() == TaskState::Starting)
+        .filter(|task| {
+            let is_starting = is_coming(view, task) && task.status.state() == TaskState::Starting;
+            is_starting || awaits_peers(view, task)
+        })
         .filter_map(|task| endpoint(view, service, task, EndpointState::default()))
         .collect();
     endpoints.sort_by(|one, other| one.task_id.cmp(&other.task_id));
     endpoints
+}
+
+/// Whether a member of a group runs on although it is unhealthy. Its peers have to reach it.
+fn awaits_peers(view: &View, task: &Task) -> bool {
+    let node = view.nodes().get(&task.node_id);
+    node.is_some_and(|node| node.status.gets_traffic())
+        && task.may_be_unhealthy()
+        && task.status.state() == TaskState::Running
+        && task.status.health() == Health::Unhealthy
 }
 
 /// Whether a task that has served was stopped on purpose, and its successor is on its way. A
@@ -316,19 +384,23 @@ fn hostname(view: &View, service: &Service, task: &Task) -> Option<String> {
         .task
         .container
         .hostname;
-    let node = view
-        .nodes()
-        .get(&task.node_id)
-        .filter(|_| !template.is_empty())?;
+    let node = view.nodes().get(&task.node_id);
+    if template.is_empty() || (node.is_none() && template.contains(".Node.")) {
+        return None;
+    }
+
     let name = format!("{}.{}", task.name(&service.spec.name), task.id);
     let values = model::template::TemplateValues {
         service: (&service.id, &service.spec.name),
         task: (&task.id, &name),
         slot: &match task.slot {
-            0 => node.id.clone(),
+            0 => task.node_id.clone(),
             slot => slot.to_string(),
         },
-        node: (&node.id, &node.description.hostname),
+        node: (
+            &task.node_id,
+            node.map_or("", |node| &node.description.hostname),
+        ),
     };
     values.expand(template).ok()
 }

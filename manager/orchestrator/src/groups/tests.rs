@@ -1,8 +1,8 @@
-use model::{MountKind, Replicated};
+use model::{GROUP_LABEL, MountKind, MountSpec, Replicated, ServiceMode, ServiceSpec};
 
 use super::*;
 
-/// Reads `NAME IMAGE REPLICAS SOURCE:TARGET [GROUP]`.
+/// Reads `NAME IMAGE REPLICAS SOURCE:TARGET [GROUP]`. Two names stand for further settings.
 fn service(line: &str) -> ServiceSpec {
     let words: Vec<&str> = line.split(' ').collect();
     let (source, target) = words[3].split_once(':').unwrap();
@@ -14,6 +14,11 @@ fn service(line: &str) -> ServiceSpec {
         ..ServiceSpec::default()
     };
 
+    match words[0] {
+        "backup" => spec.task.container.healthcheck = Some(Default::default()),
+        "spread" => spec.task.placement.max_replicas_per_node = 1,
+        _ => {}
+    }
     words[1].clone_into(&mut spec.task.container.image);
     spec.task.container.mounts.push(MountSpec {
         kind: MountKind::Volume.into(),
@@ -37,7 +42,14 @@ fn a_group_is_named_or_guessed_from_its_image_and_its_volumes() {
         ("a db 1 d-{{.Task.Slot}}:/d", ""),
         ("a db 3 a:/d", ""),
         ("a db 1 a:/d; b web 1 b:/d", ""),
+        (
+            "a cluster.local/s-a 1 a:/d; b cluster.local/s-b 1 b:/d",
+            "a b?",
+        ),
         ("a db 1 a:/d; b db 1 b:/e", ""),
+        ("a db 1 a:/d; b db 1 b:/d/", "a b?"),
+        ("a db 1 a:/d; backup db 1 a:/d; b db 1 b:/d", "a b?"),
+        ("spread db 3 a:/d", "spread"),
         ("a db 1 files:/d; b db 1 files:/d", ""),
         ("a db 1 a:/d; b db 1 b:/d false", ""),
         ("a db 1 a:/d x; b web 1 b:/e x; c db 1 c:/d", "a b"),

@@ -14,6 +14,7 @@ use spec::Timestamp;
 use store::change::Action;
 use store::{Change, Event, Kind, Object, Transaction, View};
 
+use crate::groups::Group;
 use crate::scheduler::Scheduler;
 use crate::{Acks, Plan, allocator, autoscale, service, stack, volumes};
 use dirty::Dirty;
@@ -159,7 +160,12 @@ impl Planner {
         let mut count = 0;
         let mut later = Vec::new();
         for (turn, id) in in_turns(&work, std::mem::take(&mut self.dirty.services)) {
-            if turn > 0 && count >= MAX_CHANGES {
+            let is_full = turn > 0 && count >= MAX_CHANGES;
+            if is_full
+                || of_volumes
+                    .as_ref()
+                    .is_some_and(|pack| is_in_conflict(view, &id, pack))
+            {
                 later.push(id);
                 continue;
             }
@@ -441,4 +447,13 @@ fn is_placed(change: &Change) -> bool {
         ) => task.status.state() == model::TaskState::Assigned,
         _ => false,
     }
+}
+
+/// Whether a service has to be planned after the step of the volumes that is in `pack`. That may
+/// change the service, or stop another member of its group.
+fn is_in_conflict(view: &View, service_id: &str, pack: &Pack) -> bool {
+    let service = view.services().get(service_id);
+    let mut changes = pack.steps.iter().flatten();
+    service.is_some_and(|service| Group::of(view, service).is_some())
+        || changes.any(|change| service_of(change) == Some(service_id))
 }

@@ -7,7 +7,7 @@ use store::View;
 
 use super::filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
 use super::group::Group;
-use super::node_set::NodeInfo;
+use super::node_set::{NodeInfo, NodeSet};
 use crate::data;
 
 /// Whether a global service may have a task on this node: the node is available, matches the
@@ -41,4 +41,31 @@ pub(crate) fn fits(view: &View, revision: &Revision, node: &Node) -> Result<(), 
         None => Ok(()),
         Some((_, why)) => Err(why),
     }
+}
+
+/// Whether the other tasks on a node leave room for a slot that is to move there: resources, host
+/// ports, and the limit of replicas. The error says why not.
+pub(crate) fn has_room_for(
+    view: &View,
+    revision: &Revision,
+    slot: u64,
+    node: &Node,
+) -> Result<(), String> {
+    let mut nodes = NodeSet::default();
+    nodes.set_node(&node.id, Some(Arc::new(node.clone())));
+    for task in view.tasks_on(&node.id) {
+        let is_own = task.service_id == revision.service_id && task.slot == slot;
+        if let Some(other) = view
+            .revision(&task.service_id, task.revision)
+            .filter(|_| !is_own)
+        {
+            nodes.put(task, Arc::new(Group::known(view, other)));
+        }
+    }
+
+    let group = Group::known(view, revision);
+    let refused = nodes
+        .nodes()
+        .find_map(|(_, _, info)| refusal(CAPACITY_FILTERS, &group, info));
+    refused.map_or(Ok(()), |(_, why)| Err(why))
 }

@@ -34,7 +34,7 @@ use crate::volumes;
 pub(crate) use balance::crowded_node;
 pub(crate) use filter::shortage;
 use filter::{CAPACITY_FILTERS, STATIC_FILTERS, refusal};
-pub(crate) use fit::fits;
+pub(crate) use fit::{fits, has_room_for};
 use group::Group;
 use node_set::NodeSet;
 use selector::NodeSelector;

@@ -22,7 +22,9 @@ use crate::service::slots::{SlotTasks, Slots, node_name};
 pub(super) fn depends_on_others(view: &View, task: &Task) -> bool {
     let runs_with_others = |service: &Service| {
         let spec = data::spec_of(view, service, task);
-        spec.pre_start.is_some() || !pod::others(view, service, spec).is_empty()
+        spec.pre_start.is_some()
+            || !pod::others(view, service, spec).is_empty()
+            || groups::name(&service.spec).is_some()
     };
     let service = view.services().get(&task.service_id);
 
@@ -106,9 +108,8 @@ impl<'a> DataPlacement<'a> {
         let choose_on = |node_id: &str| choose(&|node| node.id == node_id);
         let choose_apart = || {
             let peers = groups::Group::of(view, service)?;
-            let members_on = |node: &Node| peers.members_on(&self.ahead, &node.id);
-            let counts: BTreeSet<usize> =
-                view.nodes().iter().map(|node| members_on(node)).collect();
+            let members_on = |node: &Node| groups::members_on(&self.ahead, &peers, &node.id);
+            let counts: BTreeSet<u64> = view.nodes().iter().map(|node| members_on(node)).collect();
             counts
                 .into_iter()
                 .find_map(|count| choose(&|node| members_on(node) == count))
@@ -147,15 +148,19 @@ impl<'a> DataPlacement<'a> {
             });
 
             let slot_name = task.name(&service.spec.name);
-            return wait(match (location.wait(view, spec, &slot_name), home) {
-                (Some(wait), _) => wait.to_string(),
-                (None, Home::With(id, anchor)) if let Some(why) = why_not(id) => {
-                    let node = node_name(view, id);
-                    format!("it runs with {anchor} on {node}, which can't take it ({why})")
-                }
-                _ if location.is_anywhere() => for_pod.unwrap_or_else(|| scheduler.explain(group)),
-                _ => location.explain(why_not),
-            });
+            return wait(
+                match (location.wait(view, service, spec, &slot_name), home) {
+                    (Some(wait), _) => wait.to_string(),
+                    (None, Home::With(id, anchor)) if let Some(why) = why_not(id) => {
+                        let node = node_name(view, id);
+                        format!("it runs with {anchor} on {node}, which can't take it ({why})")
+                    }
+                    _ if location.is_anywhere() => {
+                        for_pod.unwrap_or_else(|| scheduler.explain(group))
+                    }
+                    _ => location.explain(why_not),
+                },
+            );
         };
         if let Some(reason) = data::other_writer(view, task, &node.id) {
             return wait(reason);
@@ -168,7 +173,14 @@ impl<'a> DataPlacement<'a> {
             .claims
             .into_iter()
             .map(|claim| data::put(&self.ahead, claim));
-        let changes = changes.collect();
+        let mut changes: Vec<Change> = changes.collect();
+        // A member without data has no claim that would show its node to the next one.
+        if groups::name(&service.spec).is_some() {
+            changes.push(Change::update(Task {
+                node_id: node.id.clone(),
+                ..task.clone()
+            }));
+        }
         let applied = self.ahead.apply(Transaction {
             changes,
             ..Transaction::default()

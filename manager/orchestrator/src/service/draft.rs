@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Revision, RolloutState, Service, Task, TaskState};
+use model::{Membership, Revision, RolloutState, Service, Task, TaskState};
 use spec::Timestamp;
 use store::{Change, View};
 
@@ -15,6 +15,7 @@ use super::slots::{
 use super::{listening, overtime, revision};
 use crate::Acks;
 use crate::drain::{self, Step, Wait};
+use crate::groups::{self, Group, Hold};
 use crate::plan::{Ids, Plan};
 
 /// How long to wait for tasks of a node that is down before they are orphaned.
@@ -29,6 +30,8 @@ pub(super) struct Draft<'a, 'i> {
     pub(super) now: Timestamp,
     /// The service as it will be.
     pub(super) service: Service,
+    /// The member that is down, and keeps a task from making way for its successor.
+    pub(super) hold: Option<Hold>,
     known: &'a Service,
     ids: Ids<'i>,
     revisions: Vec<Revision>,
@@ -56,6 +59,7 @@ impl<'a, 'i> Draft<'a, 'i> {
             acks,
             now,
             service: known.clone(),
+            hold: None,
             known,
             ids,
             revisions: Vec::new(),
@@ -87,6 +91,12 @@ impl<'a, 'i> Draft<'a, 'i> {
             Some(last) if last.revision == task.revision => last.expected_ports.clone(),
             _ => listening::expected_ports(self.view, &self.service, task.revision),
         };
+        // A task that is bound to a node runs beside the member, to probe a release.
+        if task.node_id.is_empty() {
+            task.own_addresses = groups::addresses::of_slot(self.view, &self.service, task.slot);
+            task.membership =
+                Group::certain(self.view, &self.service).map(|_| Membership::default());
+        }
         self.created.push(task);
     }
 
@@ -354,7 +364,10 @@ impl<'a, 'i> Draft<'a, 'i> {
     /// service.
     fn await_nodes(&mut self) -> Option<u64> {
         let slow_nodes = self.slow_nodes(self.waits.values().copied());
-        self.service.holdup = drain::slow_nodes_message(&slow_nodes);
+        self.service.holdup = match &self.hold {
+            Some(hold) => hold.to_string(),
+            None => drain::slow_nodes_message(&slow_nodes),
+        };
         let waits: Vec<Wait> = self.waits.values().copied().collect();
         for wait in &waits {
             let due_at = wait.since + drain::SLOW_ACK;

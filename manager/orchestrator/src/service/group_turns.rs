@@ -8,11 +8,13 @@ use model::{FailureAction, Rollout, RolloutState};
 use super::draft::Draft;
 use super::rolling::KeptSlot;
 use super::rules::update_config;
+use super::slots::serves;
 use crate::groups::{self, Group, Hold};
 use crate::rollout::RolloutStep;
 use crate::sides::Part;
 
-/// A rollout fails because of a member that is down only when it has stood still for this long.
+/// How long a rollout stands still before it fails because of a member that is down. The rollout of
+/// that member may be about to repair it.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Narrows a step that begins slots down to one member that may stop now, or replaces it.
@@ -24,10 +26,19 @@ pub(super) fn limit(
 ) -> RolloutStep {
     let view = draft.view;
     let service = &draft.service;
-    let RolloutStep::Start(batch) = &step else {
+    let Some(group) = Group::of(view, service) else {
         return step;
     };
-    let Some(group) = Group::of(view, service) else {
+
+    // Commands report such a member at once, so the rollout must not go on if it is back soon.
+    let mut tasks = kept.iter().flat_map(|kept| kept.slot);
+    if matches!(step, RolloutStep::Start(_) | RolloutStep::Wait { .. })
+        && tasks.any(|task| task.revision != service.revision && serves(view, task))
+        && let Some(hold) = groups::stranded_member(view, &group)
+    {
+        return give_up(draft, rollout, hold.to_string());
+    }
+    let RolloutStep::Start(batch) = &step else {
         return step;
     };
 

@@ -17,6 +17,7 @@
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
 //!   revision. `proof` has what a release must show before it replaces the old one, and
 //!   `group_turns` lets the members of a group stop one at a time.
+//! - `members` keeps a member running while its peers are away.
 //! - `both_sides` keeps the old and the new tasks while a release runs them beside each other.
 //! - `releases` holds new tasks back for a snapshot, and keeps a rollback from running old jobs.
 //! - `suspension` stops and pauses services, and starts their containers again.
@@ -36,6 +37,7 @@ mod global;
 mod group_turns;
 mod job;
 pub(crate) mod listening;
+mod members;
 mod migration;
 pub mod one_off;
 pub(crate) mod overtime;
@@ -63,6 +65,7 @@ use spec::Timestamp;
 use store::View;
 
 use crate::gate::{self, GateStatus};
+use crate::groups::Group;
 use crate::plan::{Ids, Plan};
 use crate::release::is_skipped;
 use crate::rollout::Gate;
@@ -151,6 +154,8 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
             overtime::review(&mut draft, task);
         }
     }
+
+    members::review(&mut draft, &slots, Group::certain(view, known).as_ref());
 
     let (retired, current) = slots.partition(|task| part.is_retired(task));
     both_sides::retire(&mut draft, part, &retired, &current);

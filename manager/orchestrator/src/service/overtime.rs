@@ -11,7 +11,6 @@ use super::draft::Draft;
 use super::rules::has_exclusive_resource;
 use super::slots::{NodeCondition, has_lease, node_condition};
 use crate::data;
-use crate::groups::Group;
 
 /// Returns the terms for a task that is told to stop now.
 pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) -> StopPolicy {
@@ -35,13 +34,7 @@ pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) 
         reserved_until: reserve.map(|time| draft.now + time),
         timeout_ms,
         kills: false,
-        is_group_member: is_group_member(draft),
     }
-}
-
-/// Whether the tasks of the service stop as the members of a group do.
-pub(super) fn is_group_member(draft: &Draft<'_, '_>) -> bool {
-    Group::of(draft.view, &draft.service).is_some_and(|group| group.is_certain())
 }
 
 /// Takes back what the terms of a stopping task allow, if the reason for it is gone.
@@ -111,5 +104,6 @@ fn is_in_nobodys_way(view: &View, task: &Task) -> bool {
     let revision = view.revision(&task.service_id, task.revision);
     revision.is_some_and(|revision| !has_exclusive_resource(revision))
         && task.status.anonymous_volumes.is_empty()
+        && task.own_addresses.is_empty()
         && !has_lease(view, task)
 }

@@ -14,6 +14,7 @@ use spec::Timestamp;
 use store::View;
 
 use super::draft::Draft;
+use super::members;
 use super::overtime::is_in_background;
 use super::proof::{self, FailureResponse};
 use super::releases;
@@ -408,6 +409,9 @@ fn take_over<'a>(
     let first = stops_first(rules, older, newest);
     let makes_way = first && can_follow(draft, rules, older, newest);
     if makes_way && draft.postpone_stop(older, newest.meta.created_at) {
+        return false;
+    }
+    if makes_way && members::is_held(draft, older) {
         return false;
     }
     if serving || makes_way {

@@ -16,8 +16,8 @@ use model::{
 use store::View;
 
 use super::draft::Draft;
+use super::releases;
 use super::slots::{self, Slots, has_ended, is_runnable, may_live, serves};
-use super::{overtime, releases};
 use crate::gate::condition;
 use crate::reaper;
 
@@ -71,7 +71,7 @@ fn stop_task<'a>(draft: &mut Draft<'a, '_>, task: &'a Task, suspension: Suspensi
     let terms = StopPolicy {
         timeout_ms: suspension.timeout_ms,
         kills: suspension.kills,
-        is_group_member: overtime::is_group_member(draft),
+
         ..StopPolicy::default()
     };
 

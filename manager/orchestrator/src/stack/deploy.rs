@@ -143,6 +143,9 @@ pub(super) fn run(
             .map_err(|why| StackError::Service(why.to_string()))?;
     }
     draft.warnings.extend(data::unshared_folders(view, &spec));
+    draft
+        .warnings
+        .extend(crate::groups::failover_warnings(&spec.services));
 
     if let Origin::Kept { restores, .. } = origin {
         for (snapshot, loss) in restores {

@@ -248,6 +248,9 @@ fn plan_rollback(
                 .iter()
                 .map(|data| format!("{data} does not go back")),
         );
+        if !restores.is_empty() {
+            warnings.extend(crate::groups::snapshot_warnings(&target.spec.services));
+        }
         restores
     } else {
         warnings.extend(advice(

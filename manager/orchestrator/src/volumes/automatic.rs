@@ -19,10 +19,9 @@ use super::newest::{Newest, former, generation, is_lost, newest};
 use super::policy::Policies;
 use super::progress::advance;
 use super::request::{create, plan, unfenced, was_lost_without_leases};
-use super::{backup_jobs, before_release, recovery, rollback};
+use super::{backup_jobs, before_release, members, recovery, rollback};
 use crate::Acks;
 use crate::data;
-use crate::groups::Hold;
 use crate::plan::{Ids, Plan};
 use crate::service::slots::{NodeCondition, may_live, node_condition, node_name};
 
@@ -100,25 +99,24 @@ fn next_operation(
     let failed_over =
         replicated.find_map(|(group, policy)| failover(view, policies, group, policy, now)?.ok());
     failed_over
-        .or_else(|| next_evacuation(view, policies, now, timers))
+        .or_else(|| {
+            let mut volumes = view.volumes().iter();
+            volumes.find_map(|volume| evacuation(view, policies, volume, now)?.ok())
+        })
+        .or_else(|| next_return(view, policies, now))
         .or_else(|| recovery::next(view, policies, now, timers))
         .or_else(|| backup_jobs::next(view, policies, now, timers))
 }
 
-fn next_evacuation(
-    view: &View,
-    policies: &Policies<'_>,
-    now: Timestamp,
-    timers: &mut Plan,
-) -> Option<VolumeOperation> {
-    for volume in view.volumes().iter() {
-        match evacuation(view, policies, volume, now) {
-            Some(Ok(operation)) => return Some(operation),
-            Some(Err(why)) if why.is_brief() => timers.recheck_at(now + TICK),
-            _ => {}
-        }
-    }
-    None
+/// Returns a move that undoes what a drain has done to the spread of a group.
+fn next_return(view: &View, policies: &Policies<'_>, now: Timestamp) -> Option<VolumeOperation> {
+    view.volumes().iter().find_map(|volume| {
+        let request = VolumeRequest {
+            to: members::due_return(view, volume)?.to_owned(),
+            ..request(OperationKind::Move, volume)
+        };
+        plan(view, policies, volume, &request, now).ok()
+    })
 }
 
 pub(super) fn request(kind: OperationKind, volume: &Volume) -> VolumeRequest {
@@ -293,9 +291,9 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) ->
         volume.stay_reason.clear();
     }
     // The drain is reported as failed, so it must not go on by itself when that member is back.
-    if let Some(Err(Obstacle::Held(hold @ Hold::Down(_)))) = evacuation(view, policies, known, now)
-    {
-        volume.stay_reason = hold.to_string();
+    if let Some(Err(Obstacle::Held(hold))) = evacuation(view, policies, known, now) {
+        volume.stay_reason =
+            format!("its move was refused ({hold}); drain the node again afterwards");
     }
     if let Some(policy) = policies
         .backup(known)

@@ -70,8 +70,7 @@ pub fn departure(view: &View, node: &Node, now: Timestamp) -> EvacuationPlan {
             volume,
             &request(OperationKind::Move, volume),
             now,
-        ) && !why.is_brief()
-        {
+        ) {
             why.to_string()
         } else {
             departure.is_moving = true;

@@ -10,6 +10,7 @@ use store::View;
 
 use super::group::{Group, is_up};
 use super::lease::holds_leases;
+use super::members;
 use crate::service::slots::node_name;
 
 /// What an operation is doing.
@@ -40,6 +41,12 @@ pub fn describe(view: &View, operation: &VolumeOperation) -> String {
     ) {
         (Prepare | Copy, Some(job)) => format!("waiting for the job {job} to end"),
         (Prepare, _) => "preparing".to_owned(),
+        (Copy, _)
+            if operation.report.done
+                && let Err(hold) = members::may_stop(view, &group, operation.meta.updated_at) =>
+        {
+            format!("waiting: {hold}")
+        }
         (Copy, _) if operation.report.done => {
             "waiting until its tasks have no upload or download".to_owned()
         }

@@ -37,6 +37,7 @@ mod descent;
 mod description;
 mod group;
 mod lease;
+mod members;
 mod newest;
 mod obstacle;
 mod orders;

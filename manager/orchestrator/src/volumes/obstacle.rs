@@ -132,13 +132,6 @@ pub(super) enum Obstacle {
     Earlier(String),
 }
 
-impl Obstacle {
-    /// Whether it ends by itself, as soon as another member of a group is ready.
-    pub(super) fn is_brief(&self) -> bool {
-        matches!(self, Obstacle::Held(Hold::Busy(_)))
-    }
-}
-
 /// The reason why a node can't take volumes. The message follows the name of the node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Unsuitable {

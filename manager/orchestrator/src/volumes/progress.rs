@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::obstacle::StepError;
+use super::obstacle::{Obstacle, StepError};
 use super::start::{self, TASK_TIMEOUT};
 use crate::service::rerun::UndoneJobs;
 use model::OperationKind::{Backup, Drill, Failover, Move, Restore};
@@ -17,8 +17,9 @@ use store::{Change, View};
 use super::group::{Group, has_broken_disk, is_up};
 use super::newest::{has_unknown_volume, highest_generation, is_lost};
 use super::policy::Policies;
-use super::request::{VolumeRequestError, split_warning};
-use super::{provenance, recovery, rollback};
+use super::request::{ONLY_CUT_OFF, VolumeRequestError, split_warning};
+use super::{members, provenance, recovery, rollback};
+use crate::groups::Hold;
 use crate::service::slots::{
     NodeCondition, is_runnable, may_live, node_condition, node_name, serves,
 };
@@ -139,6 +140,11 @@ impl<'a> Step<'a> {
             }
             Prepare | Copy if self.group.running_job(view).is_some() => {}
             Copy if self.waits_for_transfers(acks) || self.waits_for_probes() => {}
+            Copy if let Err(hold) = members::may_stop(view, &self.group, self.now) => {
+                if let Hold::Down(_) = hold {
+                    return Err(Obstacle::Held(hold).into());
+                }
+            }
             Prepare | Copy => self.stop()?,
             Stop if self.may_split_unannounced() => {
                 let from = node_name(view, &known.from);
@@ -178,9 +184,7 @@ impl<'a> Step<'a> {
                 StepError::DiskFailed { node: from }
             }
             _ if is_lost(view, &known.to) => StepError::DiskFailed { node: to },
-            (Move, Prepare | Copy)
-                if known.automatic && !known.is_moving_back() && !must_leave(view, &known.from) =>
-            {
+            (Move, Prepare | Copy) if self.is_evacuation() && !must_leave(view, &known.from) => {
                 StepError::NoLongerNeeded { node: from }
             }
             _ if known.keeps_volumes() => return Ok(()),
@@ -193,6 +197,16 @@ impl<'a> Step<'a> {
             }
             _ => return Ok(()),
         })
+    }
+
+    /// Whether the managers have begun it to empty its source.
+    fn is_evacuation(&self) -> bool {
+        let known = self.known;
+        let is_return = |volume: &&Volume| volume.returns_to.as_ref() == Some(&known.to);
+        known.kind() == Move
+            && known.automatic
+            && !known.is_moving_back()
+            && !self.group.volumes.iter().any(is_return)
     }
 
     /// Whether the tasks serve on after the first copy, because one has an upload or a download.
@@ -216,7 +230,10 @@ impl<'a> Step<'a> {
         let view = self.view;
         let known = self.known;
         !known.automatic
-            && known.warnings.is_empty()
+            && !known
+                .warnings
+                .iter()
+                .any(|text| text.contains(ONLY_CUT_OFF))
             && !is_up(view, &known.from)
             && !self.group.volumes.is_empty()
             && split_warning(view, &Policies::of(view), &self.group).is_some()
@@ -361,7 +378,9 @@ impl<'a> Step<'a> {
         if let Some(first) = self.volumes.first() {
             self.mark_former(self.former_node(first.node_name.clone()));
         }
+        let will_return = members::is_crowded(view, &self.group, &known.to) && self.is_evacuation();
         for volume in &mut self.volumes {
+            volume.returns_to = will_return.then(|| known.from.clone());
             volume.former_nodes.retain(|node| node.name != node_name);
             (volume.node_id, volume.node_name) = (known.to.clone(), node_name.clone());
             volume.moved_at = Some(self.now);
@@ -415,7 +434,6 @@ impl<'a> Step<'a> {
         self.stay_if_drained();
     }
 
-    /// Lets the jobs run again whose work the new files lack, or names them.
     /// Keeps what the drills say about a backup that was downloaded.
     fn note_drills(&mut self, result: &BackupResult) {
         let id = result.volume_id.clone();
@@ -427,6 +445,7 @@ impl<'a> Step<'a> {
         }
     }
 
+    /// Lets the jobs run again whose work the new files lack, or names them.
     fn undo_jobs(&mut self) {
         // A rollback returns the code together with its data.
         let undone = if self.known.kind() == Move || self.known.request.release.is_some() {
@@ -506,6 +525,10 @@ impl<'a> Step<'a> {
             }
         };
         if self.known.kind().relocates() {
+            // Each attempt stops the tasks, so only a person begins another one.
+            for volume in &mut self.volumes {
+                volume.returns_to = None;
+            }
             self.stay_if_drained();
         }
         self.end();

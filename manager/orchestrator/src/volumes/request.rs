@@ -12,13 +12,17 @@ use safeguards::backup::Location;
 use spec::Timestamp;
 use store::{Change, View};
 
-use super::group::{Group, has_broken_disk, is_up, named, on_node, operations_on};
+use super::group::{Group, is_up, named, on_node, operations_on};
+use super::members;
 use super::newest::{Newest, dispute, is_ahead, is_lost, newest, offers_replica};
 use super::policy::Policies;
 use super::restore::{restore, source_of};
 use super::target::relocation;
-use crate::groups;
+use crate::groups::Hold;
 use crate::service::slots::{NodeCondition, has_lease, node_condition, node_name};
+
+/// The words that tell a [`split_warning`] from the other warnings of an operation.
+pub(super) const ONLY_CUT_OFF: &str = "is only cut off";
 
 /// A request that can't be carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -214,11 +218,9 @@ pub(super) fn plan<'a>(
         }
         Move => {
             let target = relocation(view, &group, &request.to, |_| true)?;
-            // Data on a broken disk is in more danger than the group.
-            if !has_broken_disk(view, group.node_id) {
-                for user in &group.users {
-                    groups::may_stop(view, user.service, user.slot, now).map_err(Obstacle::Held)?;
-                }
+            // Any other hold ends by itself, and the move waits for that after its first copy.
+            if let Err(hold @ Hold::Down(_)) = members::may_stop(view, &group, now) {
+                return Err(Obstacle::Held(hold));
             }
             &target.id
         }
@@ -241,7 +243,13 @@ pub(super) fn plan<'a>(
         Backup | Drill => group
             .volumes
             .retain(|volume| policies.backup(volume).is_some()),
-        Failover | Restore => warnings.extend(split_warning(view, policies, &group)),
+        Failover | Restore => {
+            warnings.extend(split_warning(view, policies, &group));
+            // A rollback, and the recovery of a whole cluster, take all members back.
+if !keeps_volumes && request.release.is_none() && !group.awaits_restore() {
+                warnings.extend(members::rewind_warnings(view, &group));
+            }
+        }
         Move => warnings.extend(group.folders().map(|(volume, path)| {
             format!(
                 "after the move, the data of {path} is in volume {}; the files at that path stay, but are no longer used",
@@ -252,6 +260,7 @@ pub(super) fn plan<'a>(
     }
     if kind.relocates() && to != group.node_id {
         warnings.extend(left_behind(view, policies, &group, to));
+        warnings.extend(members::crowding_warning(view, &group, to));
     }
     let reuses_volumes = kind == Failover && group.was_on(view, to);
     Ok(VolumeOperation {
@@ -381,7 +390,7 @@ pub(super) fn split_warning(
         None => return None,
     };
     Some(format!(
-        "if {} is only cut off, {what} there, on the old data; switch that host off",
+        "if {} {ONLY_CUT_OFF}, {what} there, on the old data; switch that host off",
         volume.node_name
     ))
 }

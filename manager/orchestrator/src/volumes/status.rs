@@ -204,7 +204,6 @@ fn of_holding(
         ));
     } else if node_id == volume.node_id
         && let Some(Err(why)) = evacuation(view, policies, volume, now)
-        && !why.is_brief()
     {
         problems.push(if has_broken_disk(view, node_id) {
             format!("volume {name} stays on {node}, whose disk is broken: {why}; try `minictl volume move {name} NODE`, or give up its last writes with `minictl volume failover {name} NODE`")

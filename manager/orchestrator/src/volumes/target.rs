@@ -9,12 +9,25 @@ use store::View;
 use super::group::{Group, is_up};
 use super::newest::{former, has_unknown_volume};
 use crate::groups;
-use crate::scheduler::fits;
+use crate::scheduler::{fits, has_room_for};
 use crate::service::slots::{NodeCondition, condition_of, node_name};
 
 /// Fails if a node can't take over a group now. The error continues a sentence about the node.
 pub(super) fn suits(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable> {
     can_run(view, group, node)?;
+    for user in group
+        .users
+        .iter()
+        .filter(|user| user.slot > 0 && user.should_run())
+    {
+        if let Some(revision) = view.revision(&user.service.id, user.service.revision) {
+            has_room_for(view, revision, user.slot, node).map_err(|why| Unsuitable::CannotRun {
+                slot: user.name(),
+                why,
+            })?;
+        }
+    }
+
     match name_taken(view, group, node) {
         Some(name) => Err(Unsuitable::NameTaken {
             name: name.to_owned(),
@@ -64,7 +77,7 @@ fn can_run(view: &View, group: &Group<'_>, node: &Node) -> Result<(), Unsuitable
             })?;
         }
         let limit = user.service.spec.task.placement.max_replicas_per_node;
-        let slots = groups::slots_on(view, &user.service.spec, &node.id) as u64;
+        let slots = groups::slots_on(view, user.service, &node.id);
         if node.id != group.node_id && limit > 0 && slots >= limit {
             return Err(Unsuitable::CannotRun {
                 slot: user.name(),
@@ -140,8 +153,10 @@ pub(super) fn choose<'a>(
         .iter()
         .filter_map(|user| groups::Group::of(view, user.service))
         .collect();
-    let peers_on = |node: &Node| -> usize {
-        let counts = peers.iter().map(|peers| peers.members_on(view, &node.id));
+    let peers_on = |node: &Node| -> u64 {
+        let counts = peers
+            .iter()
+            .map(|peers| groups::members_on(view, peers, &node.id));
         counts.sum()
     };
     let best = suitable.into_iter().min_by_key(|node| {

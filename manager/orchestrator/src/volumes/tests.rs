@@ -168,7 +168,8 @@ fn a_move_without_data_gives_up_a_volume_with_backups_only_if_that_is_named() {
     let view = after(&view, &changes);
     let give_up = |view: &View, only: &[String]| {
         let db = view.services().get("db").unwrap();
-        move_slot(view, db, None, &node("second"), only).map(|moved| after(view, &moved.changes))
+        move_slot(view, db, None, &node("second"), only, Default::default())
+            .map(|moved| after(view, &moved.changes))
     };
     let node_of = |view: &View, name| view.claims_to(name).next().unwrap().node_id.clone();
 

@@ -202,7 +202,7 @@ pub(crate) async fn move_slot(
         .change(request_id, |view| {
             let known = changeable(view, name)?;
             let node = find_node(view, &request.node)?;
-            let moved = data::move_slot(view, known, slot, node, &request.only)
+            let moved = data::move_slot(view, known, slot, node, &request.only, now())
                 .map_err(|error| Status::failed_precondition(error.to_string()))?;
             warnings = moved.warnings;
             Ok(moved.changes)

@@ -28,6 +28,8 @@ pub struct Behaviour {
     pub healthy_ms: Option<u64>,
     /// Time until it is given up, if its health check never passes.
     pub unhealthy_ms: u64,
+    /// Whether its health check fails although it has passed before.
+    pub is_ill: bool,
     /// How long it runs, and its exit code; `None` for ever.
     pub ends: Option<(u64, i32)>,
     /// How long it takes to stop.
@@ -48,6 +50,7 @@ impl Default for Behaviour {
             exists: true,
             healthy_ms: Some(500),
             unhealthy_ms: 5000,
+            is_ill: false,
             ends: None,
             stop_ms: 100,
             volumes: Vec::new(),
@@ -100,6 +103,8 @@ struct Container {
     task: Arc<Task>,
     status: TaskStatus,
     desired: TaskState,
+    /// Whether it runs on while its health check fails.
+    may_be_unhealthy: bool,
     not_before: Option<Timestamp>,
     revision: Arc<Revision>,
     /// When it came to the state that it is in.
@@ -199,6 +204,7 @@ impl Machine {
                     task: task.clone(),
                     status: task.status.clone(),
                     desired: task.desired_state(),
+                    may_be_unhealthy: false,
                     not_before: task.not_before,
                     revision: revision.clone(),
                     since: now,
@@ -208,6 +214,7 @@ impl Machine {
                     lease_end: None,
                 });
             container.desired = task.desired_state();
+            container.may_be_unhealthy = task.may_be_unhealthy();
             container.not_before = task.not_before;
             container.status.paused = task.paused && is_live(&container.status);
             if container.desired > TaskState::Running {
@@ -295,7 +302,11 @@ impl Container {
                 told_at
             });
         }
+        let is_unhealthy = self.status.health() == Health::Unhealthy;
         match state {
+            _ if is_unhealthy && !self.may_be_unhealthy => Some(self.since),
+            TaskState::Starting if is_unhealthy && behaviour.healthy_ms.is_none() => None,
+            TaskState::Running if is_unhealthy != behaviour.is_ill => Some(self.since),
             _ if self.status.paused => None,
             TaskState::Assigned | TaskState::Accepted => Some(after(self.since, behaviour.step_ms)),
             TaskState::Preparing => Some(after(self.since, behaviour.pull_ms)),
@@ -324,7 +335,19 @@ impl Container {
             let code = is_live(&self.status).then_some(0);
             return self.end(TaskState::Shutdown, code, "", now);
         }
+        let is_unhealthy = self.status.health() == Health::Unhealthy;
         match self.status.state() {
+            _ if is_unhealthy && !self.may_be_unhealthy => {
+                self.end(TaskState::Failed, Some(137), "its health check failed", now);
+            }
+            TaskState::Running if is_unhealthy != behaviour.is_ill => {
+                self.status.routable = is_unhealthy;
+                self.status.set_health(if is_unhealthy {
+                    Health::Healthy
+                } else {
+                    Health::Unhealthy
+                });
+            }
             TaskState::Assigned => self.reach(TaskState::Accepted, now),
             TaskState::Accepted => self.reach(TaskState::Preparing, now),
             TaskState::Preparing if !behaviour.exists => {
@@ -358,10 +381,7 @@ impl Container {
                 self.status.health = Health::Healthy.into();
                 self.reach(TaskState::Running, now);
             }
-            TaskState::Starting => {
-                self.status.health = Health::Unhealthy.into();
-                self.end(TaskState::Failed, Some(137), "its health check failed", now);
-            }
+            TaskState::Starting => self.status.set_health(Health::Unhealthy),
             _ => match behaviour.ends {
                 Some((_, 0)) => self.end(TaskState::Complete, Some(0), "", now),
                 Some((_, code)) => {

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Availability, EndpointState, NodeState, Service, Task, TaskState};
+use model::{
+    Availability, EndpointState, NodeState, OperationKind, Service, ServiceMode, Task, TaskState,
+};
 use orchestrator::constraint::Constraint;
-use orchestrator::endpoints;
+use orchestrator::{endpoints, groups};
 use store::{Event, EventKind, EventObject, View};
 
 use crate::machine::Machine;
@@ -34,6 +36,7 @@ pub(crate) struct Rules {
 struct Seen {
     state: TaskState,
     desired: TaskState,
+    is_draining: bool,
     node_id: String,
 }
 
@@ -84,6 +87,7 @@ impl Rules {
             Seen {
                 state,
                 desired,
+                is_draining: task.draining_since.is_some(),
                 node_id: task.node_id.clone(),
             },
         );
@@ -112,6 +116,11 @@ impl Rules {
         if desired > TaskState::Running && wanted <= TaskState::Running {
             nobody_sends(view, task, machines)?;
             stops_after_dependents(view, task)?;
+        }
+        let was_in_use =
+            before.is_some_and(|seen| !seen.is_draining && wanted == TaskState::Running);
+        if was_in_use && (task.draining_since.is_some() || desired > TaskState::Running) {
+            leaves_a_majority(view, task)?;
         }
         let told_to_run = desired == TaskState::Running && wanted < TaskState::Running;
         if told_to_run {
@@ -176,6 +185,57 @@ fn nobody_sends(view: &View, task: &Task, machines: &Machines) -> Result<(), Vio
             "task {} is told to end ({}), and node {} sends to it",
             task.id, task.reason, machine.id
         ))),
+    }
+}
+
+/// A working member of a group is only stopped if a majority of the group is left. That doesn't
+/// hold if the operator has asked to stop, remove or restore it, or if its host goes anyway.
+fn leaves_a_majority(view: &View, task: &Task) -> Result<(), Violation> {
+    let service = view.services().get(&task.service_id);
+    let node = view.nodes().get(&task.node_id);
+    let (Some(service), Some(node)) = (service, node) else {
+        return Ok(());
+    };
+
+    let mut operations = view.operations().iter();
+    let is_restored = operations
+        .any(|operation| operation.kind() == OperationKind::Restore && !operation.has_ended());
+    let host_goes = !node.status.gets_traffic()
+        || node.status.shutdown.is_some()
+        || node.leaving_since.is_some()
+        || node.has_broken_disk();
+    let is_asked_for = service.removing || service.is_stopped() || task.slot > replicas(service);
+    let group = groups::member_services(view, service);
+    let is_forced = group
+        .iter()
+        .any(|member| member.spec.labels.contains_key(model::IGNORE_DOWN_LABEL));
+    if !task.status.routable || is_restored || host_goes || is_asked_for || is_forced {
+        return Ok(());
+    }
+
+    // A member that has never run may be waiting for this change.
+    let members: BTreeSet<_> = group
+        .iter()
+        .flat_map(|member| view.tasks_of(&member.id).map(move |task| (member, task)))
+        .filter(|(member, task)| task.slot <= replicas(member) && task.has_run())
+        .map(|(member, task)| (&member.id, task.slot))
+        .collect();
+    let left: usize = group.iter().map(|member| ready(view, member).len()).sum();
+    if members.len() > 2 && 2 * left <= members.len() {
+        return Err(Violation::new(format!(
+            "task {} of {} is stopped, and only {left} of {} members are left",
+            task.id,
+            service.spec.name,
+            members.len()
+        )));
+    }
+    Ok(())
+}
+
+fn replicas(service: &Service) -> u64 {
+    match service.spec.mode {
+        Some(ServiceMode::Replicated(mode)) => mode.replicas,
+        _ => 0,
     }
 }
 
@@ -338,6 +398,7 @@ fn stays(view: &View, task: &Task) -> bool {
         .unwrap_or_default();
     node.status.state() == NodeState::Ready
         && node.spec.availability() != Availability::Drain
+        && node.status.shutdown.is_none()
         && constraints.iter().all(|expression| {
             Constraint::parse(expression).is_ok_and(|constraint| constraint.matches(node))
         })

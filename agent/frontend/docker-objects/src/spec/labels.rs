@@ -130,7 +130,7 @@ pub fn unknown(spec: &ServiceSpec) -> Vec<String> {
     let labels = spec.labels.keys();
     labels
         .filter(|label| label.starts_with("mini.") && !label.starts_with(model::http::PREFIX))
-        .filter(|label| *label != model::GROUP_LABEL)
+        .filter(|label| ![model::GROUP_LABEL, model::IGNORE_DOWN_LABEL].contains(&label.as_str()))
         // The managers set this one, and a client sends it back with each update.
         .filter(|label| *label != "mini.updates.key")
         .map(|label| format!("label {label} has no effect; these have: {known}"))

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::SystemTime;
 
 use safeguards::stop::Loss;
+use spec::network::NetworkAttach;
 use spec::network::NetworkEndpoint;
 use spec::resources::Resources;
 use spec::restart::RestartPolicy;
@@ -172,6 +173,7 @@ impl Containers<'_> {
         timeout: Option<i64>,
     ) -> Result<Option<Loss>> {
         let mut record = records::find(&self.base.layout, name)?;
+        check_restart(&record)?;
         if let Some(signal) = signal {
             spec::signal::parse(signal)?;
             signal.clone_into(&mut record.process.stop_signal);
@@ -365,5 +367,26 @@ impl Containers<'_> {
             Some(_) => Ok(record),
             None => Err(stop::not_running(operation, &record)),
         }
+    }
+}
+
+/// Refuses to restart a task with a fixed address, such as a member of a group. The end of its
+/// container ends the task, and its successor needs that address.
+fn check_restart(record: &Record) -> Result<()> {
+    let has_fixed_address =
+        record.spec.networks.iter().any(
+            |attach| matches!(attach, NetworkAttach::Network(endpoint) if endpoint.ip.is_some()),
+        );
+    let service = record.spec.container.labels.get(crate::SERVICE_NAME_LABEL);
+
+    match service.filter(|_| record.spec.of_cluster && has_fixed_address) {
+        None => Ok(()),
+        Some(service) => Err(Error::State {
+            operation: "restart",
+            object: format!("container {}", record.name),
+            why: format!(
+                "its task has a fixed address, which its successor would need; run `minictl service update --force {service}`"
+            ),
+        }),
     }
 }

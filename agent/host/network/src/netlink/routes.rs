@@ -47,8 +47,8 @@ pub struct OnlinkRoute {
 
 /// The routing table for this host's own addresses.
 const LOCAL_TABLE: u8 = 255;
-/// The lowest metric of routes to `::1` on our links. The route on `lo`, which the host itself
-/// uses, comes first.
+/// The lowest metric of our routes that give way to another one for the same range. For `::1`, that
+/// is the route on `lo`, which the host itself uses.
 const LATE: u32 = 4096;
 
 impl OnlinkRoute {
@@ -191,6 +191,28 @@ impl Route {
                 .map(|()| true)
                 .map_err(Error::system("add default route via", gateway)),
         }
+    }
+
+    /// Makes a range directly reachable on a link.
+    pub(crate) fn put_link_route(&mut self, link: &Link, range: Ipv4Net) -> Result<()> {
+        let mut message = RouteMessage::default();
+        message.header.address_family = AddressFamily::Inet;
+        message.header.destination_prefix_length = range.prefix_len();
+        message.header.table = RouteHeader::RT_TABLE_MAIN;
+        message.header.protocol = RouteProtocol::from(OURS);
+        message.header.scope = RouteScope::Link;
+        message.header.kind = RouteType::Unicast;
+        message.attributes = vec![
+            RouteAttribute::Destination(RouteAddress::Inet(range.network())),
+            RouteAttribute::Oif(link.index),
+            // The same range may be a slice, whose route must stay.
+            RouteAttribute::Priority(LATE),
+        ];
+        self.apply(
+            RouteNetlinkMessage::NewRoute(message),
+            NLM_F_CREATE | NLM_F_REPLACE,
+        )
+        .map_err(Error::system("put route to", range))
     }
 
     /// Replaces the route to the subnet of a link by one whose TCP connections use this congestion

@@ -198,12 +198,15 @@ pub(crate) fn changes(
     put.chain(deleted).collect()
 }
 
-/// A host's slices of each network.
+/// The slices of each network from which a host gives out addresses.
 pub(crate) fn slices(fabric: &Fabric, host: u32) -> BTreeMap<String, Vec<Ipv4Net>> {
     let networks = fabric.networks.iter();
     networks
         .map(|(id, network)| {
-            let own = network.slices.iter().filter(|(_, of)| **of == host);
+            let own = network
+                .slices
+                .iter()
+                .filter(|(slice, of)| **of == host && slice.prefix_len() < slice.max_prefix_len());
             (id.clone(), own.map(|(slice, _)| slice.trunc()).collect())
         })
         .collect()

@@ -27,6 +27,7 @@ fn fabric(slices: &[(&str, u32)], peers: &[u32]) -> Fabric {
             .map(|(slice, host)| (slice.parse().unwrap(), *host))
             .collect(),
         bridge: None,
+        closed: Default::default(),
     };
     Fabric {
         own: host(1),
@@ -37,6 +38,7 @@ fn fabric(slices: &[(&str, u32)], peers: &[u32]) -> Fabric {
         networks: [("front".to_owned(), front)].into(),
         services: BTreeMap::new(),
         silent: Default::default(),
+        lost: Default::default(),
         callers: BTreeMap::new(),
     }
 }

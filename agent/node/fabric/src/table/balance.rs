@@ -45,6 +45,10 @@ impl Balance {
                 balance.ports.entry(key).or_insert_with(targets);
             }
         }
+
+        for address in fabric.networks.values().flat_map(|network| &network.closed) {
+            balance.vips.entry(*address).or_default();
+        }
         balance
     }
 

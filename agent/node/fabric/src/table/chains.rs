@@ -7,6 +7,7 @@ use network::nft::table::{Chain, Hook, HookPoint, LOOPBACK};
 
 use super::balance::Balance;
 use super::chain_names::{from, port, standby_vip, to, vip};
+use super::shield::{pass_refusals_to_members, shield, shield_reset, shield_successors};
 use super::*;
 
 pub(super) fn of(fabric: &Fabric, balance: &Balance) -> Vec<Chain> {
@@ -337,53 +338,9 @@ fn choose_one_of(name: String, of: usize, to_one_of: fn(u32) -> Clause) -> Chain
     regular_chain(name, rules)
 }
 
-fn shield_reset() -> Vec<Clause> {
-    vec![
-        Clause::TcpRefusal,
-        Clause::SourceTwiceIn(ITSELF),
-        Clause::Jump("shield"),
-    ]
-}
-
-/// Drops the refusals of awaited backends of this host, so that clients retry until they listen.
-fn shield_successors(fabric: &Fabric) -> impl Iterator<Item = Vec<Clause>> {
-    let services = || fabric.services.values();
-    services()
-        .filter(|service| service.awaits_successor)
-        .flat_map(|service| service.starting.values())
-        .chain(services().flat_map(|service| service.standby.starting.values()))
-        .filter(|backend| backend.host == fabric.own.number)
-        .flat_map(|backend| backend.addresses.values())
-        .map(|address| {
-            vec![
-                Clause::TcpRefusal,
-                Clause::Source(IpAddr::V4(*address).into()),
-                Clause::Drop,
-            ]
-        })
-}
-
 /// Drop, without a reject or ARP: the client's retry gets another backend.
 fn drop_to_departed() -> Vec<Clause> {
     vec![Clause::New, Clause::DestinationIn(DEPARTED), Clause::Drop]
-}
-
-/// Several CPUs run these rules at once. The sets are read in the opposite order of writing, so a
-/// port that one CPU is adding to both never looks to another like a port whose shield is over.
-fn shield() -> Chain {
-    let rules = vec![
-        vec![
-            Clause::TcpSourceIn(REFUSING),
-            Clause::TcpSourceNotIn(SHIELDED),
-            Clause::Return,
-        ],
-        vec![
-            Clause::RememberTcpSource(SHIELDED),
-            Clause::RememberTcpSource(REFUSING),
-            Clause::Drop,
-        ],
-    ];
-    regular_chain("shield", rules)
 }
 
 fn input() -> Chain {
@@ -405,7 +362,10 @@ fn forward(fabric: &Fabric) -> Chain {
             Clause::Drop,
         ],
     ];
-    rules.splice(0..0, shield_successors(fabric));
+    rules.splice(
+        0..0,
+        pass_refusals_to_members(fabric).chain(shield_successors(fabric)),
+    );
     for (bridge, network) in local_networks(fabric).filter(|(_, network)| network.internal) {
         rules.extend([
             vec![

@@ -36,6 +36,7 @@ mod chain_names;
 mod chains;
 #[cfg(test)]
 pub(crate) mod samples;
+mod shield;
 #[cfg(test)]
 mod tests;
 mod visitors;

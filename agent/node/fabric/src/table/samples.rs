@@ -27,6 +27,7 @@ pub(crate) fn overlay(number: u32, hosts: &[u32], bridge: Option<&str>) -> Overl
         encrypted: false,
         slices: hosts.iter().map(slice).collect(),
         bridge: bridge.map(str::to_owned),
+        closed: Default::default(),
     }
 }
 
@@ -116,6 +117,7 @@ pub(crate) fn three_hosts() -> Fabric {
         ]),
         services: BTreeMap::from([("idle".to_owned(), idle), ("web".to_owned(), web)]),
         silent: Default::default(),
+        lost: Default::default(),
         callers: BTreeMap::new(),
     }
 }

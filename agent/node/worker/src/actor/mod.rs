@@ -188,6 +188,7 @@ impl Actor {
                     paused: false,
                     awaited_port: None,
                     is_check_excused: false,
+                    may_be_unhealthy: false,
                     awaits_hooks: false,
                 };
                 let entry = Entry::new(wanted, TaskStatus::default(), Some(container));
@@ -213,6 +214,7 @@ impl Actor {
             paused: task.paused,
             awaited_port: None,
             is_check_excused: false,
+            may_be_unhealthy: task.may_be_unhealthy(),
             awaits_hooks: false,
         };
         let found = self.found.remove(&task.id);

@@ -1,6 +1,7 @@
 //! Computes the desired state of this node's kernel, resolver and proxy from its assignments. Pure.
 
 mod conflicts;
+mod members;
 mod names;
 pub(crate) mod paths;
 mod proxy;
@@ -18,8 +19,8 @@ use fabric::{
     Backend, Fabric, Host, IpVersion, Overlay, PublicKey, PublishedPort, Service, Standby,
 };
 use model::{
-    Endpoint, EndpointState, Network, Peer, PortProtocol, PublishMode, Secret, ServiceEndpoints,
-    Slice,
+    Endpoint, EndpointRole, EndpointState, MemberState, Network, Peer, PortProtocol, PublishMode,
+    Secret, ServiceEndpoints, Slice,
 };
 use network::resolver::SharedNames;
 use network::{Ipv4Net, Protocol, overlay_bridge};
@@ -130,7 +131,8 @@ impl AssignedState {
                 ..DesiredNetworkState::default()
             });
         };
-        let networks = self.overlays(own_id, &hosts, &mut problems);
+        let mut networks = self.overlays(own_id, &hosts, &mut problems);
+        self.add_members(&mut networks, &hosts);
         let services = self.endpoints.iter();
         let services = services
             .map(|(id, service)| {
@@ -166,6 +168,10 @@ impl AssignedState {
             services,
             callers: BTreeMap::new(),
             silent: silent.map(|(_, host)| host.number).collect(),
+            lost: self
+                .lost_nodes()
+                .filter_map(|id| Some(hosts.get(id)?.number))
+                .collect(),
         };
         Ok(DesiredNetworkState {
             paths: self.paths(&fabric),
@@ -175,6 +181,23 @@ impl AssignedState {
             proxy,
             problems,
         })
+    }
+
+    /// The IDs of the nodes that are taken for down, while their tasks may still get connections.
+    fn lost_nodes(&self) -> impl Iterator<Item = &String> {
+        let services = || self.endpoints.values();
+        let of_tasks = services()
+            .flat_map(|service| &service.endpoints)
+            .filter(|task| {
+                task.state() == EndpointState::Draining && task.role() == EndpointRole::Active
+            })
+            .map(|task| &task.node_id);
+        let of_members = services()
+            .flat_map(|service| &service.members)
+            .filter(|member| member.state() == MemberState::Lost)
+            .map(|member| &member.node_id);
+
+        of_tasks.chain(of_members).chain(&self.hints.down)
     }
 
     /// The problem with a node that only this one can't reach. It concerns the services that have
@@ -273,6 +296,7 @@ impl AssignedState {
                 isolated: network.spec.name == model::network::INGRESS,
                 slices: slices.collect(),
                 bridge: is_here.then(|| overlay_bridge(id)),
+                closed: BTreeSet::new(),
             };
             overlays.insert(id.clone(), overlay);
         }

@@ -7,6 +7,7 @@ use fabric::Overlay;
 use model::{Endpoint, EndpointMode, EndpointState, Network, ServiceEndpoints, ServiceNetwork};
 use network::resolver::{NetworkNames, SharedNames};
 
+use super::members::address_on;
 use super::{AssignedState, is_ipv6};
 
 /// The prefix that makes a service's name resolve to its tasks.
@@ -62,6 +63,9 @@ impl AssignedState {
                     add(&mut names, network, service, on);
                 }
             }
+            let members = self.member_names(id, |name| names.names.contains_key(name));
+            names.names.extend(members);
+
             let hostnames = self
                 .hostnames(id)
                 .filter(|(name, _)| !names.names.contains_key(name));
@@ -116,6 +120,13 @@ fn add(all: &mut NetworkNames, network: &Network, service: &ServiceEndpoints, on
         add_ipv6(all, network, vip);
     }
 
+    for member in &service.members {
+        let address = address_on(member, &on.network_id);
+        if let Some(address) = address.filter(|address| !all.addresses.contains_key(address)) {
+            add_ipv6(all, network, address);
+        }
+    }
+
     let starting: BTreeSet<Ipv4Addr> = service
         .starting
         .iter()
@@ -125,8 +136,13 @@ fn add(all: &mut NetworkNames, network: &Network, service: &ServiceEndpoints, on
         .collect();
     let listed = if ready.is_empty() { &starting } else { &ready };
     let vip = vip.filter(|_| service.mode() == EndpointMode::Vip);
-    let own = match vip {
-        Some(vip) => BTreeSet::from([vip]),
+    let member = service
+        .members
+        .iter()
+        .find(|member| member.is_whole_service);
+    let fixed = member.and_then(|member| address_on(member, &on.network_id));
+    let own = match fixed.or(vip) {
+        Some(address) => BTreeSet::from([address]),
         // Draining tasks are better than none.
         None if listed.is_empty() => draining,
         None => listed.clone(),

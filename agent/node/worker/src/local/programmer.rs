@@ -368,6 +368,7 @@ mod tests {
             networks: BTreeMap::new(),
             services: [("web".to_owned(), service)].into(),
             silent: BTreeSet::new(),
+            lost: BTreeSet::new(),
             callers: BTreeMap::new(),
         };
         let foreign = [(Protocol::Tcp, 80), (Protocol::Udp, 81)];

@@ -77,6 +77,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
             .map(|(slice, host)| (slice.parse().unwrap(), host))
             .into(),
         bridge: Some(overlay_bridge(NETWORK)),
+        closed: Default::default(),
     };
     let backend = |host, address: [u8; 4]| Backend {
         tier: 0,
@@ -121,6 +122,7 @@ fn network_state() -> Arc<DesiredNetworkState> {
             networks: [(NETWORK.to_owned(), overlay)].into(),
             services: [("s1".to_owned(), service)].into(),
             silent: Default::default(),
+            lost: Default::default(),
             callers: BTreeMap::new(),
         }),
         names: SharedNames {

@@ -205,7 +205,8 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
     labels
 }
 
-/// Calls each network of the cluster by its name, and gives the task its service's names there.
+/// Calls each network of the cluster by its name, and gives the task its service's names there. A
+/// member of a group also gets its address.
 fn name_networks(assigned: &AssignedTask, networks: &mut [NetworkAttach]) -> Result<(), Failure> {
     let attachments = &assigned.revision.task.networks;
     for attach in networks {
@@ -223,6 +224,12 @@ fn name_networks(assigned: &AssignedTask, networks: &mut [NetworkAttach]) -> Res
             .ok_or_else(|| Failure::Invalid(format!("network {name} was not sent to this node")))?;
         endpoint.network.clone_from(&network.spec.name);
         endpoint.aliases = aliases(assigned, attachment);
+
+        let mut own_addresses = assigned.task.own_addresses.iter();
+        if let Some(own) = own_addresses.find(|own| own.network_id == network.id) {
+            let invalid = |_| Failure::Invalid(format!("`{}` is not an address", own.address));
+            endpoint.ip = Some(own.address.parse().map_err(invalid)?);
+        }
     }
     Ok(())
 }

@@ -22,6 +22,8 @@ pub struct Desired {
     pub awaited_port: Option<u32>,
     /// Whether its health check has failed while it was busy with its start, and gets more time.
     pub is_check_excused: bool,
+    /// Whether it runs on while its health check fails, because its peers may only be away.
+    pub may_be_unhealthy: bool,
     /// Whether it has `post_start` hooks that have not run yet. It only counts as started then.
     pub awaits_hooks: bool,
 }
@@ -133,12 +135,17 @@ fn next(wanted: Desired, status: &TaskStatus, observed: &Observed) -> TaskStatus
     if !status.state().is_final() {
         // An unhealthy container is stopped even if it recovers meanwhile.
         if let Some(health) = observed.health()
-            && status.health() != Health::Unhealthy
+            && (status.health() != Health::Unhealthy || wanted.may_be_unhealthy)
         {
             let is_excused = health == Health::Unhealthy
                 && wanted.is_check_excused
                 && status.state() == TaskState::Starting;
             next.set_health(if is_excused { Health::Starting } else { health });
+            if status.health() == Health::Unhealthy && next.health() != Health::Unhealthy {
+                next.error.clear();
+                next.set_cause(Cause::Unspecified);
+                "healthy again".clone_into(&mut next.message);
+            }
         }
         if ends(wanted) {
             towards_the_end(&mut next, observed)
@@ -295,7 +302,7 @@ fn action(wanted: Desired, status: &TaskStatus, observed: &Observed) -> Option<A
     let state = status.state();
     match observed {
         Observed::Running(_) | Observed::CheckFailed { .. } => {
-            let unhealthy = status.health() == Health::Unhealthy;
+            let unhealthy = status.health() == Health::Unhealthy && !wanted.may_be_unhealthy;
             match (wanted.paused, status.paused) {
                 _ if ends(wanted) || state.is_final() || unhealthy => Some(Action::Stop),
                 _ if state == TaskState::Ready && wanted.awaits_hooks => Some(Action::RunHooks),

@@ -12,6 +12,7 @@ const RUN: Desired = Desired {
     paused: false,
     awaited_port: None,
     is_check_excused: false,
+    may_be_unhealthy: false,
     awaits_hooks: false,
 };
 const HOLD: Desired = Desired {
@@ -21,6 +22,7 @@ const HOLD: Desired = Desired {
     paused: false,
     awaited_port: None,
     is_check_excused: false,
+    may_be_unhealthy: false,
     awaits_hooks: false,
 };
 const END: Desired = Desired {
@@ -30,6 +32,7 @@ const END: Desired = Desired {
     paused: false,
     awaited_port: None,
     is_check_excused: false,
+    may_be_unhealthy: false,
     awaits_hooks: false,
 };
 const GONE: Desired = Desired {
@@ -39,6 +42,7 @@ const GONE: Desired = Desired {
     paused: false,
     awaited_port: None,
     is_check_excused: false,
+    may_be_unhealthy: false,
     awaits_hooks: false,
 };
 
@@ -377,6 +381,7 @@ proptest! {
             let wanted = Desired {
                 awaited_port: None,
                 is_check_excused: false,
+    may_be_unhealthy: false,
 awaits_hooks: false,
                 paused: false,
                 desired,

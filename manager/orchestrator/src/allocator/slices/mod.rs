@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use ipnet::Ipv4Net;
-use model::{Network, Node, NodeState, Slice, TaskState};
+use model::{Network, Node, NodeState, Slice, TaskState, VirtualAddress};
 use spec::Timestamp;
 use store::View;
 
@@ -261,15 +261,23 @@ impl FreeSlices {
 /// Addresses of services, by network id.
 fn addresses(view: &View) -> BTreeMap<&str, BTreeSet<u32>> {
     let mut taken = BTreeMap::<&str, BTreeSet<u32>>::new();
-    for service in view.services().iter() {
-        for vip in &service.allocation.vips {
-            if let Ok(address) = vip.address.parse::<Ipv4Addr>() {
-                let taken = taken.entry(&vip.network_id).or_default();
-                taken.insert(address.into());
-            }
+    let services = view.services().iter();
+    let allocated = services.flat_map(|service| service.allocation.addresses());
+    for vip in allocated.chain(held_by_tasks(view)) {
+        if let Ok(address) = vip.address.parse::<Ipv4Addr>() {
+            let taken = taken.entry(&vip.network_id).or_default();
+            taken.insert(address.into());
         }
     }
     taken
+}
+
+/// The addresses of members. A task keeps them until it ends, even if its service gives them up.
+pub(super) fn held_by_tasks(view: &View) -> impl Iterator<Item = &VirtualAddress> {
+    view.tasks()
+        .iter()
+        .filter(|task| !task.status.state().is_final())
+        .flat_map(|task| &task.own_addresses)
 }
 
 fn uses<'a>(view: &'a View, networks: &Networks) -> Uses<'a> {

@@ -118,7 +118,7 @@ impl RequiredAllowances<'_> {
             let begins = |prefix: &str| name.to_lowercase().starts_with(prefix);
             if name == STACK_LABEL {
                 self.add_unless(value == self.stack.name, "label", name);
-            } else if name == model::GROUP_LABEL {
+            } else if name == model::GROUP_LABEL || name == model::IGNORE_DOWN_LABEL {
                 // A group never reaches beyond its stack.
             } else if begins("mini.") || begins("com.docker.") {
                 self.add_unless(checked.is_some_and(begins), "label", name);

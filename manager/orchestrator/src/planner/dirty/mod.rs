@@ -141,8 +141,28 @@ impl Dirty {
     }
 
     fn note_tasks_on(&mut self, view: &View, node_id: &str) {
-        self.services
-            .extend(view.tasks_on(node_id).map(|task| task.service_id.clone()));
+        for task in view.tasks_on(node_id) {
+            self.services.insert(task.service_id.clone());
+            self.note_peers(view, task);
+        }
+    }
+
+    /// Marks the services that may be in the group of a task, whose members wait for each other.
+    fn note_peers(&mut self, view: &View, task: &Task) {
+        if (task.membership.is_some() || !task.own_addresses.is_empty())
+            && let Some(service) = view.services().get(&task.service_id)
+        {
+            self.note_possible_members(view, &service.stack_id);
+        }
+    }
+
+    fn note_possible_members(&mut self, view: &View, stack_id: &str) {
+        if !stack_id.is_empty() {
+            let services = view.services_of(stack_id);
+            let possible = services.filter(|service| groups::may_be_member(&service.spec));
+            self.services
+                .extend(possible.map(|service| service.id.clone()));
+        }
     }
 
     fn note_network(&mut self, view: &View, network: &Network, removed: bool) {
@@ -177,6 +197,7 @@ impl Dirty {
             || waits_to_start
             || service.is_some_and(|service| is_rolling_out(service));
         self.allocation |= allocator::may_need_addresses(view, task, what == EventKind::Removed);
+        self.note_peers(view, task);
         if let Some(service) = service {
             self.note_pod(view, service);
             if service.is_stopped() {
@@ -227,6 +248,10 @@ impl Dirty {
         }
         self.forget(&service.id);
         self.note_pod(view, service);
+        let mut tasks = view.tasks_of(&service.id);
+        if groups::may_be_member(&service.spec) || tasks.any(|task| task.membership.is_some()) {
+            self.note_possible_members(view, &service.stack_id);
+        }
         if removed {
             // What it had may be given to others.
             self.allocation = true;

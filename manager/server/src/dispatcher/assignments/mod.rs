@@ -208,7 +208,7 @@ fn digest(task: &Task) -> u64 {
     let mut hasher = DefaultHasher::new();
     let lost = task.status.state() == TaskState::Orphaned;
     (task.desired_state, lost, &task.reason, &task.ports).hash(&mut hasher);
-    (&task.expected_ports, task.paused).hash(&mut hasher);
+    (&task.expected_ports, task.paused, task.membership).hash(&mut hasher);
     (task.draining_since, task.stop_terms, &task.existing_data).hash(&mut hasher);
     (&task.service_id, task.revision, task.slot, &task.node_id).hash(&mut hasher);
     let attempt = (task.attempt, task.window_start, task.not_before);

@@ -84,6 +84,12 @@ pub(super) fn check(
         let advice = "make room on another node, or give the service a constraint for this one";
         problems.push(entry(Kind::Redundancy, &cause).with_advice(Advice::text(advice)));
     }
+    if let Some(crowding) = orchestrator::groups::crowding(view, service)
+        && problems.iter().all(|known| known.kind != Kind::Redundancy)
+    {
+        let advice = Advice::text(crowding.advice);
+        problems.push(entry(Kind::Redundancy, &crowding.cause).with_advice(advice));
+    }
     if let Some(rollout) = rollback {
         let cause = format!("its last update was rolled back: {}", rollout.reason);
         let advice = Advice::text("when the cause is gone, repeat the deployment");

@@ -7,6 +7,7 @@ use api::v1::{
 };
 use model::{Availability, Node, NodeRole, NodeSpec};
 use orchestrator::data;
+use orchestrator::groups::{Hold, may_reboot};
 use std::time::Duration;
 use store::{Change, View};
 use tokio::sync::watch;
@@ -43,6 +44,7 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NodeReply
     let view = manager.read().await?;
     let node = find_node(&view, name_or_id)?;
     let untested = super::paths::untested(&view, &manager.dispatcher().measurements(), node);
+    let hold = may_reboot(&view, &node.id, crate::clock::now()).err();
     Ok(NodeReply {
         node: Some(NodeView {
             data: data::on_node(&view, &node.id),
@@ -50,6 +52,10 @@ pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<NodeReply
             immovable_tasks: orchestrator::shutdown::immovable_tasks(&view, node)
                 .into_iter()
                 .collect(),
+            group_hold: hold.map(|hold| api::v1::GroupHold {
+                reason: hold.to_string(),
+                needs_person: matches!(hold, Hold::Down(_)),
+            }),
             ..show(node, &Problems::of(&view, manager), manager)
         }),
     })

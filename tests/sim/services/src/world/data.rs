@@ -31,7 +31,14 @@ impl World {
         node: &str,
     ) -> Result<Vec<String>, data::MoveError> {
         let node = self.state.nodes().get(node).expect("there is such a node");
-        let moved = data::move_slot(&self.state, &self.service(service), slot, node, &[])?;
+        let moved = data::move_slot(
+            &self.state,
+            &self.service(service),
+            slot,
+            node,
+            &[],
+            self.now,
+        )?;
         self.commit(moved.changes);
         Ok(moved.warnings)
     }

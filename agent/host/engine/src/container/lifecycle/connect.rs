@@ -64,7 +64,7 @@ pub(crate) fn check_endpoint(
     }
     let ipv4 = endpoint.ip.map(IpAddr::V4);
     for address in ipv4.into_iter().chain(endpoint.ip6.map(IpAddr::V6)) {
-        network.subnet_for(address)?;
+        network.check_address(address, of_cluster)?;
     }
     let is_routed = |address: &&IpAddr| match address {
         IpAddr::V4(address) => !address.is_link_local(),

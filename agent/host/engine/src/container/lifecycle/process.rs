@@ -152,16 +152,18 @@ pub(super) fn send(base: &Base, record: &Record, signal: i32) -> Result<()> {
 }
 
 /// Whether the process that gets a container's stop signal has a handler for it. That is `first`,
-/// its process 1, or the child of an init.
+/// its process 1, or the child of an init. A program may also block the signal, and take it with
+/// sigwait(3) or signalfd(2).
 pub(crate) fn has_stop_handler(base: &Base, record: &Record, first: i32) -> bool {
     let Ok(signal) = spec::signal::parse(&record.process.stop_signal) else {
         return false;
     };
 
-    let handles = |pid| {
-        let mask = status_field(pid, "SigCgt:").unwrap_or_default();
+    let is_in_mask = |pid, field| {
+        let mask = status_field(pid, field).unwrap_or_default();
         u64::from_str_radix(&mask, 16).is_ok_and(|mask| (mask >> (signal - 1)) & 1 == 1)
     };
+    let handles = |pid| is_in_mask(pid, "SigCgt:") || is_in_mask(pid, "SigBlk:");
     let is_init = |pid| {
         (pid == first && record.spec.container.init)
             || status_field(pid, "Name:").is_some_and(|name| INITS.contains(&&*name))

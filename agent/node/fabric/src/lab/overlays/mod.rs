@@ -239,6 +239,7 @@ fn fabric_of(count: u32, networks: &[(&str, &str)]) -> Fabric {
                 .map(|number| (slice(number).unwrap(), number))
                 .collect(),
             bridge: None,
+            closed: Default::default(),
         }
     };
     Fabric {
@@ -250,6 +251,7 @@ fn fabric_of(count: u32, networks: &[(&str, &str)]) -> Fabric {
             .collect(),
         services: BTreeMap::new(),
         silent: Default::default(),
+        lost: Default::default(),
         callers: BTreeMap::new(),
     }
 }
