@@ -1,8 +1,8 @@
 // Releases the application `tiers` while a visitor asks for page after page, and prints the table. Start it with `../run whole`.
-const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
+const { runCommand, setUp } = require('./command');
 const { lab, succeeded } = require('./lab');
 
 const { RESULTS } = process.env;
@@ -110,10 +110,6 @@ async function runRow(nodes, files) {
   return lines;
 }
 
-function setUp(script, ...words) {
-  return execFileSync(`${APPLICATIONS}/../setup/${script}`, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
-}
-
 async function main(words) {
   const unknown = words.find((word) => word !== '--set-up');
   if (unknown) throw new Error(`the cells of "whole" build on each other, so "${unknown}" can't choose among them`);
@@ -130,10 +126,4 @@ async function main(words) {
   return failed > 0 ? 1 : 0;
 }
 
-main(process.argv.slice(2)).then(
-  (code) => process.stdout.write('', () => process.exit(code)),
-  (error) => {
-    console.error(`applications: ${error.message}`);
-    process.exit(2);
-  },
-);
+runCommand(main);

@@ -1,7 +1,7 @@
 // Crosses databases with every way back, and prints the table. Start it with `../../run data`.
-const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const os = require('node:os');
+const { choose, runCommand, setUp } = require('../command');
 const { DATABASES, Shop } = require('./shop');
 const { WAYS } = require('./ways');
 
@@ -33,14 +33,7 @@ async function main(words) {
 
 /** Returns the chosen cells. Words of one sort are alternatives; a sort without a word is not narrowed. */
 function select(words) {
-  const sorts = [Object.keys(DATABASES), Object.keys(WAYS)];
-  const unknown = words.find((word) => !sorts.flat().includes(word));
-  if (unknown) throw new Error(`no cell has the word "${unknown}"; use ${sorts.flat().join(', ')}`);
-
-  const [databases, ways] = sorts.map((known) => {
-    const chosen = known.filter((word) => words.includes(word));
-    return chosen.length > 0 ? chosen : known;
-  });
+  const [databases, ways] = choose([Object.keys(DATABASES), Object.keys(WAYS)], words);
   const cells = [];
   for (const database of databases) {
     for (const way of ways) {
@@ -50,10 +43,6 @@ function select(words) {
   }
   if (cells.length === 0) throw new Error(`no cell exists for "${words.join(' ')}"`);
   return cells;
-}
-
-function setUp(script, ...words) {
-  return execFileSync(`${__dirname}/../../../setup/${script}`, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
 }
 
 async function runCell(cell, files) {
@@ -75,10 +64,4 @@ function line({ database, way, page, error }) {
   return `| ${database} | ${way} | ${error ? `FAILED: ${error}` : page} |`;
 }
 
-main(process.argv.slice(2)).then(
-  (code) => process.stdout.write('', () => process.exit(code)),
-  (error) => {
-    console.error(`applications: ${error.message}`);
-    process.exit(2);
-  },
-);
+runCommand(main);
