@@ -501,7 +501,7 @@ impl Location {
         }
         let advice = match (self.access, blocked.and_then(|need| need.followed.as_ref())) {
             (Some(DataAccess::Owner), _) if Group::certain(view, service).is_some() => format!(
-                "let that node run it again; if it is lost for good, remove this member from its group with the database's own tools, and add it again after {}",
+                "let that node run it again; if it is lost for good, replace this member with the database's own tools first, and then start it on an empty volume with {}",
                 command(slot_name)
             ),
             (Some(DataAccess::Owner), _) | (Some(DataAccess::Job), None) => {

@@ -12,7 +12,7 @@ pub enum Hold {
     Busy(Member),
     /// Another member may need a person.
     #[error(
-        "{0} of the same group is down, so no other member is stopped; repair it, or go on without it: add `{IGNORE_DOWN_LABEL}=true` to the `deploy.labels` of {service}, or run `minictl service update --detach --label-add {IGNORE_DOWN_LABEL}=true {service}`",
+        "{0} of the same group is down, so no other member is stopped; repair it, or go on without it: for a deployment, add `{IGNORE_DOWN_LABEL}=true` to the `deploy.labels` of {service}; for other commands, run `minictl service update --detach --label-add {IGNORE_DOWN_LABEL}=true {service}`",
         service = .0.service
     )]
     Down(Member),

@@ -56,7 +56,7 @@ pub(crate) fn has_returned_peer(view: &View, group: &Group<'_>, task: &Task) -> 
 /// Returns the warning for a member whose data goes back in time, or is given up.
 pub(crate) fn rewind_warning(member: &str) -> String {
     format!(
-        "{member} is a member of a group, and the others keep their data; a member that has forgotten what it acknowledged may not start, or may lose the group's writes, so stop all members with `minictl compose stop` and restore each one's volume, or remove this one from the group with the database's own tools and add it again"
+        "{member} is a member of a group, and the others keep their data; a member that has forgotten what it acknowledged may not start, or may lose the group's writes, unless all members go back to the same time, or the database has been told to replace this one"
     )
 }
 

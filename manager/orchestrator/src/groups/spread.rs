@@ -44,6 +44,9 @@ pub fn crowding(view: &View, service: &Service) -> Option<Crowding> {
     let claim = own_claim(view, &member.spec, slot);
     let remedy = match claim.filter(|claim| !data::is_path(&claim.source)) {
         _ if count_on(emptiest) + 1 >= count => "add a node, and move a member there".to_owned(),
+        _ if condition_of(emptiest) == NodeCondition::Down => {
+            format!("bring {target} back, or add a node for one of them")
+        }
         _ if condition_of(emptiest) != NodeCondition::Active => {
             format!("make {target} active again, or add a node for one of them")
         }

@@ -292,8 +292,7 @@ fn tidy(view: &View, policies: &Policies<'_>, known: &Volume, now: Timestamp) ->
     }
     // The drain is reported as failed, so it must not go on by itself when that member is back.
     if let Some(Err(Obstacle::Held(hold))) = evacuation(view, policies, known, now) {
-        volume.stay_reason =
-            format!("its move was refused ({hold}); drain the node again afterwards");
+        volume.stay_reason = format!("its move was refused ({hold})");
     }
     if let Some(policy) = policies
         .backup(known)

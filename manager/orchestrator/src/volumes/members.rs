@@ -1,4 +1,4 @@
-//! What the [groups](crate::groups) of a volume's users mean for its moves and restores.
+//! What the [groups] of a volume's users mean for its moves and restores.
 
 use model::Volume;
 use spec::Timestamp;

@@ -378,7 +378,9 @@ impl<'a> Step<'a> {
         if let Some(first) = self.volumes.first() {
             self.mark_former(self.former_node(first.node_name.clone()));
         }
-        let will_return = members::is_crowded(view, &self.group, &known.to) && self.is_evacuation();
+        let will_return = known.kind() == Move
+            && must_leave(view, &known.from)
+            && members::is_crowded(view, &self.group, &known.to);
         for volume in &mut self.volumes {
             volume.returns_to = will_return.then(|| known.from.clone());
             volume.former_nodes.retain(|node| node.name != node_name);

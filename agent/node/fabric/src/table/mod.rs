@@ -57,6 +57,7 @@ use crate::links::plan::{
 };
 use crate::model::{Fabric, IpVersion, Overlay};
 use balance::Balance;
+use shield::{ITSELF, REFUSING, SHIELDED};
 
 /// The first chain for incoming packets.
 const GUARD: &str = "guard";
@@ -78,7 +79,6 @@ const SUBNETS: &str = "subnets";
 const OUTGOING: &str = "outgoing";
 const ENCRYPTED: &str = "encrypted";
 const ENCRYPTED_LINKS: &str = "encrypted_links";
-const ITSELF: &str = "itself";
 const HOSTS: &str = "hosts";
 const TUNNELLED: &str = "tunnelled";
 const ZONES: &str = "zones";
@@ -96,8 +96,6 @@ const REFUSED_VIPS: &str = "refused_vips";
 const PRIVATE_PORTS: &str = "private_ports";
 const IPV6_PORTS: &str = "ipv6_ports";
 const REFUSED_PORTS: &str = "refused_ports";
-const REFUSING: &str = "refusing";
-const SHIELDED: &str = "shielded";
 const DEPARTED: &str = "departed";
 
 /// Seconds for which a backend's refusals are kept from clients: longer than it takes until it is

@@ -5,15 +5,23 @@ use std::net::IpAddr;
 use network::nft::clause::Clause;
 use network::nft::table::Chain;
 
-use super::chains::regular_chain;
-use super::{ITSELF, REFUSING, SHIELDED, local_networks};
 use crate::model::Fabric;
+
+/// The set in which each backend of this host is paired with itself.
+pub(super) const ITSELF: &str = "itself";
+/// The set of the ports that have begun to refuse lately.
+pub(super) const REFUSING: &str = "refusing";
+/// The set of those whose refusals are still hidden.
+pub(super) const SHIELDED: &str = "shielded";
 
 /// Lets the members of groups see every refusal. They call one certain peer, which may in turn be
 /// waiting for them to give up.
 pub(super) fn pass_refusals_to_members(fabric: &Fabric) -> impl Iterator<Item = Vec<Clause>> {
-    local_networks(fabric)
-        .flat_map(|(_, network)| network.single_addresses())
+    fabric
+        .networks
+        .values()
+        .filter(|network| network.bridge.is_some())
+        .flat_map(|network| network.single_addresses())
         .map(|(address, _)| {
             vec![
                 Clause::TcpRefusal,
@@ -65,5 +73,9 @@ pub(super) fn shield() -> Chain {
             Clause::Drop,
         ],
     ];
-    regular_chain("shield", rules)
+    Chain {
+        name: "shield".into(),
+        hook: None,
+        rules,
+    }
 }
