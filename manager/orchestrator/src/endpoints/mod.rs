@@ -141,8 +141,13 @@ fn member(view: &View, service: &Service, slot: &[&Task]) -> Option<MemberEndpoi
 
 /// Returns all names that a member may tell its peers.
 fn member_names(view: &View, service: &Service, task: &Task) -> Vec<String> {
-    // Without a host name, a container has the start of its ID.
-    let short_id = task.status.container_id.get(..SHORT_ID_LENGTH);
+    // Without a host name, a container has the start of its ID. Its node reports that, and must
+    // not be able to claim any other name.
+    let short_id = task
+        .status
+        .container_id
+        .get(..SHORT_ID_LENGTH)
+        .filter(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit()));
     let host = hostname(view, service, task).or(short_id.map(str::to_owned));
     let revision = view.revision(&service.id, task.revision);
     let domain = revision.map(|revision| &revision.task.container.domainname);
