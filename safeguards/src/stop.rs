@@ -1,5 +1,5 @@
 //! The rule for every planned stop of a task: withdraw it, drain it, signal it, kill it.
-//! [`Drain::next`] says when the drain ends, and [`Program::gets_overtime`] whether the kill can
+//! [`Drain::next`] says when the drain ends, and [`Program::gets_extension`] whether the kill can
 //! wait.
 
 use std::fmt;
@@ -12,7 +12,7 @@ pub const GRACE_PERIOD: Duration = Duration::from_secs(10);
 /// That default for a member of a group, which may first hand its role over to another one.
 pub const MEMBER_GRACE_PERIOD: Duration = Duration::from_mins(1);
 /// How long a transfer or a worker's job may take if the service sets no limit.
-pub const OVERTIME: Duration = Duration::from_mins(5);
+pub const MAX_EXTENSION: Duration = Duration::from_mins(5);
 
 /// Says why a task is not withdrawn yet. It follows the task's name.
 pub const AWAITS_TRANSFERS: &str =
@@ -36,7 +36,7 @@ pub fn page_time(successor_serves: bool) -> Duration {
 /// Whether the last task of a site serves on, after its stop has `waited` for its transfers. Once
 /// it is withdrawn, all other visitors would have to wait for them.
 pub fn waits_for_transfers(drain_timeout: Option<Duration>, waited: Duration) -> bool {
-    waited < drain_timeout.unwrap_or(OVERTIME)
+    waited < drain_timeout.unwrap_or(MAX_EXTENSION)
 }
 
 /// What the kernel knows about a TCP connection that a task has accepted.
@@ -127,7 +127,7 @@ pub enum DrainStep {
     /// Look again soon.
     Wait,
     /// Look again, but let the update go on: long transfers remain.
-    Overtime,
+    Extension,
     /// Send the stop signal.
     Signal,
 }
@@ -150,8 +150,8 @@ impl Drain {
 
         if self.timeout.is_some() || !self.successor_serves {
             DrainStep::Signal
-        } else if traffic.transfers > 0 && waited < OVERTIME {
-            DrainStep::Overtime
+        } else if traffic.transfers > 0 && waited < MAX_EXTENSION {
+            DrainStep::Extension
         } else if traffic.busy > 0 && waited < DRAIN_TIMEOUT + SEARCH_FOR_PAUSE {
             DrainStep::Wait
         } else {
@@ -171,8 +171,8 @@ pub struct Program {
 }
 
 impl Program {
-    /// Whether it may run until [`OVERTIME`] after the signal, if it is replaced or scaled down.
-    pub fn gets_overtime(self, has_grace_period: bool) -> bool {
+    /// Whether it may run until [`MAX_EXTENSION`] after the signal, if it is replaced or scaled down.
+    pub fn gets_extension(self, has_grace_period: bool) -> bool {
         self.is_worker && self.handles_signal && !has_grace_period
     }
 }
@@ -269,7 +269,7 @@ impl fmt::Display for Loss {
 
 #[cfg(test)]
 mod tests {
-    use super::DrainStep::{Overtime, Signal, Wait};
+    use super::DrainStep::{Extension, Signal, Wait};
     use super::*;
 
     /// A connection whose client and whose task last sent data so many seconds ago.
@@ -325,8 +325,8 @@ mod tests {
             (Some(pooled), None, 9, [Wait, Wait]),
             (Some(pooled), None, 10, [Signal, Wait]),
             (Some(pooled), None, 15, [Signal, Signal]),
-            (Some(upload), None, 10, [Signal, Overtime]),
-            (Some(download), None, 299, [Signal, Overtime]),
+            (Some(upload), None, 10, [Signal, Extension]),
+            (Some(download), None, 299, [Signal, Extension]),
             (Some(download), None, 300, [Signal, Signal]),
             (Some(stalled), None, 50, [Signal, Signal]),
             (Some(upload), Some(60), 59, [Wait, Wait]),

@@ -55,7 +55,7 @@ fn rollback(host: &Host) -> Row {
         host.script("APP=2 minictl up -d --wait").ok();
         times.push(seconds(
             host,
-            "minictl compose rollback --with-data --yes; curl -fsS 127.0.0.1:8080 | grep v1",
+            "minictl rollback --with-data --yes; curl -fsS 127.0.0.1:8080 | grep v1",
         ));
         host.script("minictl volume rm-snapshot shop_pgdata $(minictl volume snapshots --format '{{.Name}}')").ok();
     }

@@ -95,6 +95,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "console",
             "diagnosis",
             "engine",
+            "identity",
             "safeguards",
             "telemetry",
             "model",

@@ -4,14 +4,14 @@
 use tests::images::repository;
 
 /// The last words of commands that change nothing.
-const READING: &str = "attach backups completion config df diff doctor du events export extract \
+const READING: &str = "attach backups completion config deployments df diff doctor du events export extract \
     files history images info inspect jobs logs ls outdated plan port ps requests save search services \
     show snapshots stats status top verify version volumes wait why";
 
 /// Commands that are not steps, with the reason. A noun stands for all of its verbs.
 const LEFT_OUT: &[(&str, &str)] = &[
     (
-        "up, down, stack deploy, compose rollback, container run, container rm",
+        "up, down, stack deploy, container run, container rm",
         "other spellings of steps",
     ),
     (
@@ -57,7 +57,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "they only decide when a push is deployed, and the operator's `follow add` does that at once",
     ),
     (
-        "env, compose env",
+        "env",
         "they deploy as `up` or `follow now` does, and the operator's file has no variables",
     ),
     (

@@ -39,7 +39,7 @@ impl Lab {
                 self.deploy(&format!("stack up {WAIT} {prune} -c {path} {stack}"))
             }
             Action::DeployEach(stack, files) => self.deploy_each(stack, files),
-            Action::Rollback(stack) => self.deploy(&format!("stack rollback {WAIT} {stack}")),
+            Action::Rollback(stack) => self.deploy(&format!("rollback {WAIT} {stack}")),
             Action::RemoveStack(stack) => self.manage_briefly(&format!("stack down {stack}")),
             Action::Scale(service, replicas) => {
                 self.manage_briefly(&format!("service scale {service}={replicas}"))
@@ -114,7 +114,7 @@ impl Lab {
         }
     }
 
-    /// Runs `stack up` or `stack rollback`, and looks at the containers as soon as it returns.
+    /// Runs `stack up` or `rollback`, and looks at the containers as soon as it returns.
     fn deploy(&self, command: &str) -> Reply {
         let output = self.run(MANAGER, command, COMMAND_TIMEOUT);
         self.deployment_reply(&output, output.stdout.contains("(deployment "))

@@ -179,7 +179,7 @@ impl Lab {
             Service {
                 replicas: if is_stopped { 0 } else { replicas },
                 has_backups: volumes.iter().any(is_backed_up),
-                has_failing_site: is_site_broken && name == "shop_web" && self.site_fails(),
+                has_failing_site: is_site_broken && name == "shop/web" && self.site_fails(),
                 verdicts,
                 template,
             }

@@ -111,7 +111,7 @@ impl Plan {
     ) -> Result<Plan, Obstacle> {
         let mut plan = Plan::default();
         for replicas in members.chunk_by(|left, right| left.service == right.service) {
-            let name = format!("{}_{}", stack.name, replicas[0].service);
+            let name = model::full_name(&stack.name, &replicas[0].service);
             let service = stack.services.iter().find(|service| service.name == name);
             let service = service.ok_or_else(|| Obstacle::Orphan(replicas[0].name.clone()))?;
             for (slot, member) in (1..).zip(replicas) {

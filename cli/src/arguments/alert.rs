@@ -29,7 +29,7 @@ Exit codes: 0 alerts are on, 1 they are off or can't be delivered.")]
 #[command(after_help = "\
 Examples:
   minictl alert ack node2 disk --for 3d
-  minictl alert ack shop_worker
+  minictl alert ack shop/worker
   minictl alert ack node2 --for 0
 
 It is still a problem for 'doctor' and the dashboard. This also works while alerts are off.")]

@@ -20,16 +20,22 @@ const VERBS: &[(&str, &[&str], &str)] = &[
         &["deploy"],
         "use `minictl up -d` in the folder of the compose file, on one host or in a cluster",
     ),
-    ("", &["scale"], "use `minictl compose scale SERVICE=NUMBER`"),
     (
         "",
-        &["rollback"],
-        "use `minictl compose rollback` in the folder of the application",
+        &["status"],
+        "use `minictl ps -p APPLICATION`, or `minictl ui`",
     ),
+    (
+        "",
+        &["task"],
+        "use `minictl service ps SERVICE` to list tasks, and `minictl inspect TASK` for details",
+    ),
+    ("system", &["doctor"], "use `minictl doctor`"),
+    ("stack", &["logs"], "use `minictl logs -p STACK`"),
     (
         "service",
         &["restart"],
-        "use `minictl service update --force SERVICE` to replace all its tasks",
+        "use `minictl restart APPLICATION/SERVICE`, or `minictl service update --force SERVICE`",
     ),
     (
         "service",
@@ -90,12 +96,12 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     (
         "stack",
         &["restart"],
-        "use `minictl service update --force SERVICE` for each of its services",
+        "use `minictl compose restart -p STACK`",
     ),
     (
         "stack",
         &["scale"],
-        "use `minictl service scale STACK_SERVICE=NUMBER`",
+        "use `minictl scale STACK/SERVICE=NUMBER`",
     ),
     (
         "stack",
@@ -105,9 +111,9 @@ const VERBS: &[(&str, &[&str], &str)] = &[
     (
         "stack",
         &["exec"],
-        "use `minictl service exec STACK_SERVICE COMMAND`",
+        "use `minictl exec STACK/SERVICE COMMAND`",
     ),
-    ("stack", &["diff"], "use `minictl stack plan`"),
+    ("stack", &["diff"], "use `minictl plan`"),
     (
         "stack",
         &["validate", "convert"],
@@ -117,14 +123,6 @@ const VERBS: &[(&str, &[&str], &str)] = &[
         "stack",
         &["pull", "build", "push"],
         "the nodes pull the images themselves; use `minictl build --push` first",
-    ),
-    ("task", &["logs"], "use `minictl service logs TASK`"),
-    ("task", &["exec"], "use `minictl service exec TASK COMMAND`"),
-    ("task", &["stats"], "use `minictl service stats SERVICE`"),
-    (
-        "task",
-        &["rm", "stop", "kill", "restart"],
-        "the cluster replaces a task that ends; use `minictl service update --force SERVICE` to replace all, `minictl service scale SERVICE=NUMBER` for fewer",
     ),
     (
         "secret",
@@ -376,7 +374,7 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
     (
         &["stack up"],
         &["--scale"],
-        "use `minictl service scale STACK_SERVICE=NUMBER`, or replicas in the file",
+        "use `minictl scale STACK/SERVICE=NUMBER`, or replicas in the file",
     ),
     (
         &["build", "image build", "builder build"],
@@ -418,7 +416,7 @@ const FLAGS: &[(&[&str], &[&str], &str)] = &[
         "networks between nodes always use port 4789/udp",
     ),
     (
-        &["service logs", "stack logs"],
+        &["service logs"],
         &["--details"],
         "this is not supported yet; `minictl service inspect SERVICE` has the labels",
     ),

@@ -11,7 +11,7 @@ use super::reach::Reach;
 /// The option that names another application.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct ApplicationArgs {
-    /// Use this project or stack (default: that of the compose file in this directory)
+    /// Use the services of this application (default: that of the compose file in this directory)
     #[arg(short, long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) project_name: Option<String>,
 }
@@ -24,7 +24,7 @@ pub(crate) struct ReplicaArgs {
     /// Use the replica with this number (default: the first that runs)
     #[arg(long, value_name = "NUMBER")]
     pub(crate) index: Option<u64>,
-    /// A service of the application, or a container
+    /// A service, such as web or shop/web, or a container
     #[arg(value_name = "SERVICE")]
     pub(crate) name: String,
 }

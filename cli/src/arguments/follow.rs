@@ -11,7 +11,7 @@ use crate::arguments::reach::Reach;
 #[derive(Debug, Subcommand)]
 pub(crate) enum FollowCommand {
     Add(Box<AddArgs>),
-    Logs(LogsArgs),
+
     #[command(visible_alias = "list")]
     Ls(LsArgs),
     Now(NowArgs),
@@ -28,10 +28,9 @@ Examples:
   minictl follow add git@github.com:me/shop.git#main
   minictl follow add https://github.com/me/apps.git#main:blog --interval 5m
   minictl follow add https://me@git.example.org/me/shop.git#main --password-stdin <token.txt
-    minictl follow add git@github.com:me/shop.git#main --allow host=shop.example.org
+  minictl follow add git@github.com:me/shop.git#main --allow host=shop.example.org
   minictl follow add 'git@github.com:me/shop.git#v*'
   minictl follow add 'git@github.com:me/shop.git#preview/*' --domain preview.example.org
-
 
 The server polls the branch, builds the images and runs `up`. It makes an ssh key for a private repository, and prints the public half.
 Anybody who can push to the branch has the rights of a deploy key.
@@ -92,14 +91,6 @@ pub(crate) struct PreviewArgs {
     pub(crate) decrypt: bool,
 }
 
-/// Show the end of the output of the last commit's build and deployment
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl follow logs shop")]
-pub(crate) struct LogsArgs {
-    /// Name of the application
-    pub(crate) name: String,
-}
-
 /// List the followed branches, each with its last commit and what has become of it
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -107,6 +98,9 @@ Examples:
   minictl follow ls
   minictl follow ls --format '{{.PublicKey}}'")]
 pub(crate) struct LsArgs {
+    /// List only this application and its previews
+    #[arg(short, long, value_name = "NAME")]
+    pub(crate) project_name: Option<String>,
     /// Format the output: table, json, or a template such as '{{.Name}}'
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<String>,
@@ -117,9 +111,8 @@ pub(crate) struct LsArgs {
 #[command(after_help = "\
 Examples:
   minictl follow now shop
-    minictl follow now --force shop
+  minictl follow now --force shop
   minictl follow now --commit v1.4.2 shop
-
 
 Exit codes: 0 the newest commit was deployed, now or earlier; 1 it has failed, or the repository can't be read.")]
 pub(crate) struct NowArgs {
@@ -133,6 +126,7 @@ pub(crate) struct NowArgs {
     #[arg(long)]
     pub(crate) ignore_warnings: bool,
     /// Name of the application
+    #[arg(value_name = "APPLICATION")]
     pub(crate) name: String,
 }
 
@@ -141,6 +135,7 @@ pub(crate) struct NowArgs {
 #[command(after_help = "Example: minictl follow pause shop")]
 pub(crate) struct PauseArgs {
     /// Name of the application
+    #[arg(value_name = "APPLICATION")]
     pub(crate) name: String,
 }
 
@@ -149,6 +144,7 @@ pub(crate) struct PauseArgs {
 #[command(after_help = "Example: minictl follow resume shop")]
 pub(crate) struct ResumeArgs {
     /// Name of the application
+    #[arg(value_name = "APPLICATION")]
     pub(crate) name: String,
 }
 
@@ -157,6 +153,7 @@ pub(crate) struct ResumeArgs {
 #[command(after_help = "Example: minictl follow rm shop")]
 pub(crate) struct RmArgs {
     /// Name of the application
+    #[arg(value_name = "APPLICATION")]
     pub(crate) name: String,
 }
 
@@ -176,8 +173,7 @@ pub(crate) struct OutdatedArgs {
 
 /// Refuses what Git would take for more than the name of a commit.
 fn revision(text: &str) -> Result<String, &'static str> {
-    let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-+/".contains(letter);
-    if text.is_empty() || !text.chars().all(is_letter) {
+    if !model::following::Follower::is_revision(text) {
         return Err("use the ID of a commit, or the name of a tag");
     }
     Ok(text.to_owned())

@@ -14,6 +14,7 @@ pub(crate) mod network;
 pub(crate) mod quota;
 pub(crate) mod reach;
 pub(crate) mod site;
+mod spellings;
 pub(crate) mod standalone;
 pub(crate) mod system;
 pub(crate) mod volume;
@@ -25,6 +26,7 @@ use std::num::{IntErrorKind, ParseIntError};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use console::{print_error, print_stderr};
 
+use crate::command_line::{CommandLine, help};
 use crate::failure::{Failure, print};
 
 /// Reads a command line. As in Docker, a switch may have a value: `--init=true`, `-d=false`.
@@ -35,6 +37,8 @@ pub(crate) fn parse<T>(
     loop {
         match read(&words) {
             Err(error) if resolve_switch(&error, &mut words).is_some() => {}
+            Err(error) if spellings::respell(&error, &mut words, CommandLine::tree()).is_some() => {
+            }
             parsed => return parsed,
         }
     }
@@ -83,6 +87,10 @@ pub(crate) fn refuse<'a>(error: &clap::Error, tree: impl FnOnce() -> &'a clap::C
         .skip(1)
         .map(|word| word.to_string_lossy().into_owned())
         .collect();
+    if typed == ["help", "all"] {
+        return print(&help::all()).map_or_else(Failure::report, |()| 0);
+    }
+
     let (command, path) = command_of(tree(), error, &typed);
     print_error(&message(error, command, &path));
     code(error, &path)
@@ -116,7 +124,7 @@ fn without_global_options(help: &str) -> String {
     let after = sections[last..].concat();
     let before = before.trim_end();
     let gap = if after.is_empty() { "" } else { "\n" };
-    format!("{before}\n\nGlobal options: see minictl --help\n{gap}{after}")
+    format!("{before}\n\nGlobal options: see minictl help all\n{gap}{after}")
 }
 
 fn code(error: &clap::Error, path: &str) -> i32 {
@@ -263,7 +271,6 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::command_line::CommandLine;
 
     #[test]
     fn switches_may_have_a_value() {
@@ -297,9 +304,9 @@ mod tests {
             assert!(!help.contains(missing), "{line}:\n{help}");
         }
         let all = "--data-root <DIR>";
-        check("minictl --help", all, "Global options");
-        check("minictl rm --help", "see minictl --help\n\nExample", all);
-        check("minictl cluster --help", "see minictl --help\n", all);
+        assert!(help::all().contains(all));
+        check("minictl rm --help", "see minictl help all\n\nExample", all);
+        check("minictl cluster --help", "see minictl help all\n", all);
         check("minictl help network create", "--subnet", all);
     }
 
@@ -376,7 +383,7 @@ mod tests {
         );
         check(
             "minictl service restart web",
-            "minictl service has no command \"restart\": use `minictl service update --force SERVICE` to replace all its tasks",
+            "minictl service has no command \"restart\": use `minictl restart APPLICATION/SERVICE`, or `minictl service update --force SERVICE`",
             1,
         );
         check(

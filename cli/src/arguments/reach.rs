@@ -113,11 +113,16 @@ impl Reach {
         self
     }
 
+    /// Lets a verb of a host ask the cluster, if nothing else can be reached.
+    pub(crate) fn or_cluster(mut self) -> Reach {
+        self.subject = Subject::HostOrCluster;
+        self
+    }
+
     /// Lets the verb take the name of a service in the working directory, which may be a stack's.
     pub(crate) fn naming_services(mut self) -> Reach {
-        self.subject = Subject::HostOrCluster;
         self.forwarding.names_services = true;
-        self.on_any_manager()
+        self.or_cluster().on_any_manager()
     }
 
     /// Lets the other host use the registry credentials of this machine.

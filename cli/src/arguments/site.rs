@@ -4,6 +4,7 @@ use remote::Hangup;
 use spec::duration::Span;
 use telemetry::requests::{MAX_LISTED, Statuses};
 
+use crate::arguments::everyday::ApplicationArgs;
 use crate::arguments::reach::Reach;
 
 /// List sites with their requests per second, errors and latency
@@ -23,6 +24,9 @@ Examples:
 Errors are mostly responses with status 500 or above. Latency is the time until the head of the response; P99 is the latency that 99 % of the requests don't exceed.
 For the reasons, see 'minictl why SITE' and 'minictl requests SITE --by path'.")]
 pub(crate) struct LsArgs {
+    /// List only the sites of this application
+    #[arg(short, long, value_name = "NAME")]
+    pub(crate) project_name: Option<String>,
     /// Count the requests since a time (2026-01-02T15:04:05Z) or an age (12h, 7d)
     #[arg(long, value_name = "TIME", default_value = "1m")]
     pub(crate) since: String,
@@ -44,6 +48,8 @@ Examples:
 
 Each node keeps its requests for 7 days, in at most 128 MiB, and without query strings.")]
 pub(crate) struct RequestsArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// A site or host name, a service or a stack (default: all)
     #[arg(value_name = "SITE")]
     pub(crate) site: Option<String>,
@@ -95,6 +101,7 @@ impl SiteCommand {
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
         let Self::Ls(LsArgs {
+            project_name: _,
             since: _,
             until: _,
             format: _,
@@ -107,6 +114,7 @@ impl RequestsArgs {
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
         let Self {
+            application: _,
             site: _,
             statuses: _,
             path: _,

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use remote::{FileArgument, Hangup, ProjectFiles, ProjectUse};
 use spec::duration::Span;
 
+use crate::arguments::everyday::ApplicationArgs;
 use crate::arguments::reach::Reach;
 
 /// Move the containers of Docker, or the stacks of a Swarm, to mini
@@ -139,7 +140,7 @@ Examples:
   minictl -H ssh://admin@node1 ui --web
 
 In the terminal, press ? to see the keys. If the output is not a terminal, it is printed once as plain text.
-To serve the page to other people, start minid with --ui and give them a token.")]
+To serve the page to other people, start minid with --ui. They log in with their deploy key, which shows only its applications, or with a token, which shows everything.")]
 pub(crate) struct UiArgs {
     #[command(subcommand)]
     pub(crate) verb: Option<TokenCommand>,
@@ -179,10 +180,12 @@ Examples:
   minictl why web
   minictl why example.org
   minictl why web --since 12h
-  minictl why blog_db.1
+  minictl why shop/db.1
 
 Exit codes: 0 no problem found, 1 it has a problem, is stopped or is still starting.")]
 pub(crate) struct WhyArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// A site, a container, compose project or compose service of this host, the host's name, or a
     /// service, task, stack or node of the cluster (default: the project of the compose file in
     /// this directory)
@@ -259,13 +262,18 @@ impl UiArgs {
 impl WhyArgs {
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
-        let Self { name, since: _ } = self;
+        let Self {
+            application,
+            name,
+            since: _,
+        } = self;
+        let reads_files = name.is_none() && application.project_name.is_none();
         let project = ProjectFiles {
             purpose: ProjectUse::Read,
             ..ProjectFiles::default()
         };
         Reach::host_or_cluster()
             .naming_services()
-            .naming(name.is_none().then_some(FileArgument::Project(project)))
+            .naming(reads_files.then_some(FileArgument::Project(project)))
     }
 }

@@ -50,6 +50,8 @@ pub(crate) enum SystemCommand {
     Df(DfArgs),
     #[command(hide = true)]
     DialStdio(DialStdioArgs),
+    // Only `minictl doctor` leads here.
+    #[command(skip)]
     Doctor(DoctorArgs),
     Events(EventsArgs),
     Info(InfoArgs),
@@ -69,8 +71,8 @@ pub(crate) struct DialStdioArgs {}
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl system doctor
-  minictl system doctor --format json
+  minictl doctor
+  minictl doctor --format json
 
 Exit codes: 0 no problems found, 1 problems found.")]
 pub(crate) struct DoctorArgs {

@@ -14,13 +14,30 @@ fn the_tree_is_sound() {
 
 #[test]
 fn every_verb_stands_in_the_help() {
-    let mut command = CommandLine::tree().clone();
-    let help = command.render_help().to_string();
-    for verb in command.get_subcommands().filter(|verb| !verb.is_hide_set()) {
+    let help = help::all();
+    for verb in CommandLine::tree()
+        .get_subcommands()
+        .filter(|verb| !verb.is_hide_set())
+    {
         let listed = help
             .lines()
             .any(|line| line.split_whitespace().any(|word| word == verb.get_name()));
         assert!(listed, "{}", verb.get_name());
+    }
+}
+
+#[test]
+fn the_first_help_fits_a_screen() {
+    let help = CommandLine::command().render_help().to_string();
+
+    assert!(help.lines().count() <= 45, "{help}");
+    assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+    for line in help.lines().filter_map(|line| line.strip_prefix("  ")) {
+        let name = line.split(' ').next().unwrap();
+        assert!(
+            CommandLine::tree().find_subcommand(name).is_some(),
+            "{name}"
+        );
     }
 }
 
@@ -177,13 +194,13 @@ fn dockers_spellings_are_understood() {
         "minictl stack up -f - --profile dev --env-file x --wait-timeout 90 --allow-dip --dry-run",
     );
     check("minictl stack up --detach=false");
-    check("minictl stack plan");
+    check("minictl plan");
     check("minictl stack ls --format json");
     check("minictl stack ps --no-trunc -f desired-state=running -q blog");
     check("minictl stack services -q blog");
     check("minictl stack rm blog shop");
-    check("minictl stack rollback --to 3 -d blog");
-    check("minictl stack logs -f blog");
+    check("minictl rollback --to 3 -d blog");
+    check("minictl logs -f -p blog");
     check("minictl service create --name web --replicas 3 -p 8080:80 --detach nginx nginx -g x");
     check(
         "minictl service create --mode global --mount type=bind,source=/a,target=/b -e A=1 --env B a",
@@ -214,8 +231,7 @@ fn dockers_spellings_are_understood() {
     check("minictl service rollback -q web");
     check("minictl service rm a b");
     check("minictl service exec -it -e A=1 -u root -w / web sh -c ls");
-    check("minictl task inspect a");
-    check("minictl task ps");
+
     check("minictl secret create -l a=b s -");
     check("minictl secret create s");
     check("minictl secret rm a b");

@@ -25,8 +25,8 @@ use crate::commands::key::KeyCommand;
 use crate::commands::node::NodeCommand;
 use crate::commands::secret::SecretCommand;
 use crate::commands::service::ServiceCommand;
-use crate::commands::stack::StackCommand;
-use crate::commands::task::TaskCommand;
+use crate::commands::stack::{StackCommand, deployments, rollback};
+
 use crate::commands::{completion, login, logout};
 #[cfg(target_os = "linux")]
 use crate::commands::{internal::InternalCommand, lab::LabCommand};
@@ -43,7 +43,8 @@ pub(crate) enum Verb {
     Secret(SecretCommand),
     Service(ServiceCommand),
     Stack(StackCommand),
-    Task(TaskCommand),
+    Deployments(deployments::Args),
+    Rollback(rollback::Args),
     Completion(completion::Args),
     Install(InstallArgs),
     Login(login::Args),
@@ -95,7 +96,8 @@ impl Verb {
             | Verb::Key(_)
             | Verb::Node(_)
             | Verb::Secret(_)
-            | Verb::Task(_) => Reach::cluster().on_any_manager(),
+            | Verb::Deployments(_)
+            | Verb::Rollback(_) => Reach::cluster().on_any_manager(),
             Verb::Cluster(_) | Verb::PortForward(_) => Reach::cluster(),
             Verb::Service(verb) => verb.reach().on_any_manager(),
             Verb::Stack(verb) => verb.reach().on_any_manager(),
@@ -113,8 +115,9 @@ impl HostVerb {
         match self {
             HostVerb::Alert(verb) => verb.reach(),
             HostVerb::Builder(verb) => verb.reach(),
-            HostVerb::Container(verb) if verb.service_operands().is_empty() => verb.reach(),
-            HostVerb::Container(verb) => verb.reach().naming_services(),
+            HostVerb::Container(verb) if verb.may_mean_services() => verb.reach().naming_services(),
+            HostVerb::Container(verb @ ContainerCommand::Ls(_)) => verb.reach().or_cluster(),
+            HostVerb::Container(verb) => verb.reach(),
             HostVerb::Follow(verb) => verb.reach(),
             HostVerb::Image(verb) => verb.reach(),
             HostVerb::Manifest(verb) => verb.reach(),
@@ -157,6 +160,8 @@ impl From<Command> for Verb {
         match command {
             Command::Up(top) => compose(top.project, ComposeCommand::Up(top.args)),
             Command::Down(top) => compose(top.project, ComposeCommand::Down(top.args)),
+            Command::Plan(top) => compose(top.project, ComposeCommand::Plan(top.args)),
+            Command::Scale(top) => compose(top.project, ComposeCommand::Scale(top.args)),
             Command::Env(top) => compose(top.project, ComposeCommand::Env(top.args)),
             Command::Run(args) => container(ContainerCommand::Run(args)),
             Command::Create(args) => container(ContainerCommand::Create(args)),
@@ -236,7 +241,8 @@ impl From<Command> for Verb {
             Command::Secret(Noun { verb }) => Verb::Secret(verb),
             Command::Service(Noun { verb }) => Verb::Service(verb),
             Command::Stack(Noun { verb }) => Verb::Stack(verb),
-            Command::Task(Noun { verb }) => Verb::Task(verb),
+            Command::Deployments(args) => Verb::Deployments(args),
+            Command::Rollback(args) => Verb::Rollback(args),
             Command::Completion(args) => Verb::Completion(args),
             Command::Login(args) => Verb::Login(args),
             Command::Logout(args) => Verb::Logout(args),

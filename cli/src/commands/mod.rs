@@ -77,7 +77,8 @@ pub(crate) fn perform(verb: Verb, invocation: &Invocation) -> Outcome {
         Verb::Secret(verb) => secret::perform(verb, invocation),
         Verb::Service(verb) => service::perform(verb, invocation),
         Verb::Stack(verb) => stack::perform(verb, invocation),
-        Verb::Task(verb) => task::perform(verb, invocation),
+        Verb::Deployments(args) => stack::deployments::deployments(&args, invocation),
+        Verb::Rollback(args) => stack::rollback::roll_back(&args, invocation),
         Verb::Completion(args) => completion::completion(&args),
         Verb::Install(args) => install::install(&args),
         Verb::Login(args) => login::login(&args, invocation),
@@ -112,9 +113,7 @@ fn perform_on_host(verb: HostVerb, invocation: &Invocation) -> Outcome {
         HostVerb::Inspect(args) => inspect::inspect(args, invocation),
         HostVerb::Outdated(args) => outdated::outdated(&args, invocation),
         HostVerb::Requests(mut args) => {
-            args.site = args
-                .site
-                .map(|name| compose::by_name::full_name(name, invocation));
+            args.site = compose::by_name::subject(&args.application, args.site, invocation);
             requests::requests(&args, invocation)
         }
         HostVerb::Site(verb) => site::perform(verb, invocation),

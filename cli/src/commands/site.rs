@@ -53,7 +53,12 @@ pub(crate) fn perform(SiteCommand::Ls(args): SiteCommand, invocation: &Invocatio
     )?;
     let window = Window::whole(time, Timestamp::now());
     let recorded = Recorded::of(invocation)?;
+    let names = match args.project_name.clone() {
+        Some(application) => telemetry::Names::Applications([application].into()),
+        None => telemetry::Names::All,
+    };
     let reply = recorded.ask(&Query {
+        selection: names.into(),
         windows: vec![window],
         lists_sites: true,
         ..Query::default()

@@ -140,7 +140,7 @@ impl ThisHost for Linux {
         invocation: &Invocation,
     ) -> Result<(), Failure> {
         let requests = engine::RequestedUpdates::of(&invocation.config()?, stack);
-        Ok(requests.withdraw(|name| services.contains(&format!("{stack}_{name}")))?)
+        Ok(requests.withdraw(|name| services.contains(&model::full_name(stack, name)))?)
     }
 
     fn look_up(

@@ -275,7 +275,7 @@ fn messages(what: &str, left: &str, ended: &WaitOutcome) -> Vec<String> {
         WaitOutcome::RolledBack(reasons) => (reasons.as_slice(), format!("{what} was rolled back")),
         WaitOutcome::Replaced(reasons) => (
             reasons.as_slice(),
-            format!("{what} was overtaken by a later change, before its result was known"),
+            format!("{what} was superseded by a later change, before its result was known"),
         ),
         WaitOutcome::TimedOut { after, reasons } => (
             reasons.as_slice(),

@@ -113,7 +113,7 @@ pub(crate) fn of_stack(
     changed: Option<&BTreeSet<String>>,
 ) -> Progress {
     let stack = view.stack.clone().unwrap_or_default();
-    let prefix = format!("{}_", stack.name);
+    let prefix = format!("{}/", stack.name);
     let mut services: Vec<ServiceProgress> = view
         .services
         .iter()

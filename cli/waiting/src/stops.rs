@@ -36,7 +36,7 @@ impl StopTracker {
         let live = self.0.values().filter(|(_, task)| task.is_live());
         live.filter_map(|(name, task)| match task.reserved_until() {
             Some(_) => Some(format!("the old task of {name} is kept in reserve\n")),
-            None if task.status.in_overtime => Some(format!(
+            None if task.status.is_extended => Some(format!(
                 "the old task of {name} is finishing its work in the background\n"
             )),
             None => None,

@@ -47,7 +47,7 @@ pub(crate) fn of_deployment(view: &StackView, own: &OwnDeployment) -> WaitState 
             let stack = &record.spec.name;
             let mut deployments = view.deployments.iter();
             reasons.push(if deployments.any(Deployment::has_worked) {
-                format!("check the ports and HTTP rules, or use `minictl stack rollback {stack}`")
+                format!("check the ports and HTTP rules, or use `minictl rollback -p {stack}`")
             } else {
                 "check the ports and HTTP rules; the stack keeps running".to_owned()
             });
@@ -123,9 +123,9 @@ mod tests {
         assert_eq!(wait_state(Pending, 2, false), WaitState::Pending);
         assert_eq!(wait_state(Pending, 2, true), WaitState::Pending);
         assert_eq!(wait_state(Succeeded, 2, true), WaitState::Live);
-        let overtaken = wait_state(Pending, 3, false);
+        let superseded = wait_state(Pending, 3, false);
         assert!(matches!(
-            overtaken,
+            superseded,
             WaitState::Ended(WaitOutcome::Replaced(_))
         ));
     }

@@ -6,7 +6,7 @@ use model::{Dependency, DependencyCondition, RestartCondition};
 use spec::suggest::did_you_mean;
 
 use super::health;
-use super::names::full;
+
 use super::service::Service;
 use crate::error::{Fault, Result};
 use crate::host;
@@ -138,7 +138,7 @@ pub(super) fn connect(
                 .dependencies
                 .into_iter()
                 .map(|dependency| Dependency {
-                    service: full(stack, &dependency.name),
+                    service: model::full_name(stack, &dependency.name),
                     condition: dependency.condition as i32,
                     optional: !dependency.required,
                     restart: dependency.restart,

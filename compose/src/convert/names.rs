@@ -1,6 +1,6 @@
 //! The names of the objects of a stack.
 
-/// The name of an object in the cluster: `<stack>_<name>`.
+/// The name of a volume, network, secret or config in the cluster: `<stack>_<name>`.
 pub(crate) fn full(stack: &str, name: &str) -> String {
     format!("{stack}_{name}")
 }

@@ -4,7 +4,7 @@ use model::{ComposeNaming, Placement, Platform, PublishMode, ServiceSpec, StackS
 
 use super::depends::{self, ServiceDependency};
 use super::links::{self, ServiceNames};
-use super::names::full;
+
 use super::tables::Tables;
 use super::{
     container, deploy, extensions, hooks, host, networks, ports, resources, restart, shares,
@@ -39,7 +39,7 @@ pub(super) fn service(key: &Key, view: &View<'_>, tables: &mut Tables<'_>) -> Re
         ));
     }
     let stack = tables.stack;
-    let name = full(stack, &key.text);
+    let name = model::full_name(stack, &key.text);
     if name.len() > MAX_NAME_LENGTH && !view.on_host() {
         let why = format!(
             "`{name}` is too long for a service name: the maximum is {MAX_NAME_LENGTH} characters"

@@ -5,7 +5,7 @@ use model::{MountKind, MountSpec, Share, ShareKind};
 use spec::mount::VolumesFrom;
 
 use super::depends::ServiceDependency;
-use super::names::{full, names_owner};
+use super::names::names_owner;
 use super::service::Service;
 use super::tables::Tables;
 use crate::error::Result;
@@ -45,7 +45,7 @@ pub(super) fn read(
             // tasks that share them.
             let restarts = share.is_namespace() && view.on_host();
             ServiceDependency::imply(dependencies, &share.owner, restarts, view.location());
-            share.owner = full(stack, &share.owner);
+            share.owner = model::full_name(stack, &share.owner);
         }
     }
     Ok(found.into_iter().map(|(share, _)| share).collect())

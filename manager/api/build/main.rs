@@ -20,7 +20,7 @@ const AS_JSON: [&str; 15] = [
     "Fact",
     "Link",
     "HealthResult",
-    "DeploymentDiff",
+    "DeploymentSummary",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

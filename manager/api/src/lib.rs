@@ -12,6 +12,7 @@ pub mod problems;
 pub mod refusal;
 pub mod retry;
 pub mod simulation;
+pub mod stack_state;
 mod stream;
 #[cfg(test)]
 mod tests;

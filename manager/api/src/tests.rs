@@ -75,6 +75,7 @@ fn proto_files_and_model_say_the_same() {
     check::<model::Reason>(&pool, "Reason");
     check::<model::Alerting>(&pool, "Alerting");
     check::<model::Following>(&pool, "Following");
+    check::<model::Build>(&pool, "Build");
     check::<model::Cluster>(&pool, "Cluster");
     check::<model::Node>(&pool, "Node");
     check::<model::Task>(&pool, "Task");

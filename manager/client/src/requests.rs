@@ -107,6 +107,10 @@ requests! {
     set_variables(v1::SetVariablesRequest) -> v1::SetVariablesReply;
     get_following(v1::GetFollowingRequest) -> model::Following;
     update_following(model::Following) -> v1::UpdateFollowingReply;
+    operate_follower(v1::OperateFollowerRequest) -> v1::OperateFollowerReply;
+    record_build(model::Build) -> v1::RecordBuildReply;
+    get_build(v1::GetBuildRequest) -> model::Build;
+    list_deployments(v1::ListDeploymentsRequest) -> v1::ListDeploymentsReply;
     update_images(v1::UpdateImagesRequest) -> v1::DeployStackReply;
     backup(v1::BackupRequest) -> Streaming<v1::BackupChunk>;
     logs(v1::LogsRequest) -> Streaming<v1::LogsReply>;

@@ -71,7 +71,7 @@ pub fn command(host: &str, words: &[&str]) -> Command {
     ssh.args([
         "-T",
         "-oBatchMode=yes",
-        "-oConnectTimeout=30",
+        "-oConnectTimeout=10",
         "-oServerAliveInterval=15",
     ]);
 
@@ -206,7 +206,7 @@ pub fn not_installed(error: std::io::Error) -> String {
 pub fn login_hint(host: &str) -> String {
     let host = address(host);
     format!(
-        "the connection to {host} has failed; `ssh ssh://{host} true` must work without asking anything"
+        "the connection to {host} has failed. If the host is down, name another manager with -H; a context (`minictl context create`) does that by itself. If it is up, check that `ssh ssh://{host} true` works without a prompt"
     )
 }
 

@@ -1,6 +1,6 @@
 //! Which node has the data of a slot.
 
-use crate::Meta;
+use crate::{Meta, swarm_name};
 
 /// Records that a slot keeps a volume or a directory on one node. It outlives tasks, services and
 /// stacks, so that a service of the same name returns to its data.
@@ -96,14 +96,14 @@ pub fn anonymous_volume(service_name: &str, slot: u64, target: &str) -> String {
     let hash = target.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     });
-    format!("{service_name}.{slot}.{readable}-{hash:08x}")
+    format!("{}.{slot}.{readable}-{hash:08x}", swarm_name(service_name))
 }
 
 /// Whether a name has the form that [`anonymous_volume`] gives it for a service.
 pub fn is_anonymous_volume_of(service_name: &str, volume: &str) -> bool {
     let mut parts = volume.rsplitn(3, '.').skip(1);
     parts.next().is_some_and(|slot| slot.parse::<u64>().is_ok())
-        && parts.next() == Some(service_name)
+        && parts.next() == Some(&swarm_name(service_name))
 }
 
 #[cfg(test)]

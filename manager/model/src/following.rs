@@ -189,6 +189,9 @@ pub struct Order {
     /// Whether a warning about data doesn't stop it.
     #[prost(bool, tag = "3")]
     pub ignores_warnings: bool,
+    /// The actor who has asked for it, if a person has.
+    #[prost(string, optional, tag = "4")]
+    pub actor: Option<String>,
 }
 
 /// The parts of a commit that a deployment has read.
@@ -235,9 +238,7 @@ pub struct DeployAttempt {
     /// Why it has failed, in one line.
     #[prost(string, optional, tag = "4")]
     pub error: Option<String>,
-    /// The end of the output of `up`, with that of its builds.
-    #[prost(string, tag = "5")]
-    pub log: String,
+
     /// The first line of the commit's message.
     #[prost(string, tag = "6")]
     pub subject: String,
@@ -347,6 +348,20 @@ impl Follower {
         self.requested
     }
 
+    /// Asks for a check. A commit that waits for its next try gets it then.
+    pub fn check_now(&mut self) {
+        self.request_check();
+        if let Some(last) = self.attempt.as_mut().filter(|last| last.retry_at.is_some()) {
+            last.retry_at = last.ended_at;
+        }
+    }
+
+    /// Whether Git takes a text for the name of a commit, and for nothing more.
+    pub fn is_revision(text: &str) -> bool {
+        let is_letter = |letter: char| letter.is_ascii_alphanumeric() || "._-+/".contains(letter);
+        !text.is_empty() && text.len() <= 255 && text.chars().all(is_letter)
+    }
+
     /// Asks for a check, and then for a deployment of `commit`, or else of the head.
     pub fn order(&mut self, commit: Option<String>, ignores_warnings: bool) -> u64 {
         let request = self.request_check();
@@ -354,12 +369,22 @@ impl Follower {
             request,
             commit,
             ignores_warnings,
+            actor: None,
         });
         request
     }
 }
 
 impl FollowerSpec {
+    /// Returns the name of its branch or its tag as people write it, such as `main`.
+    pub fn short_reference(&self) -> &str {
+        let reference = &self.reference;
+        let short = reference
+            .strip_prefix(BRANCHES)
+            .or(reference.strip_prefix(TAGS));
+        short.unwrap_or(reference)
+    }
+
     /// Returns the time between two checks.
     pub fn interval(&self) -> Duration {
         Duration::from_millis(self.interval_ms)

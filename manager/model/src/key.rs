@@ -1,4 +1,4 @@
-//! Deploy keys: credentials that are limited to one stack.
+//! Deploy keys: credentials that are limited to some applications.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ pub struct DeployKey {
     /// The unique name of the key.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// The name of its stack, which need not exist.
-    #[prost(string, tag = "3")]
-    pub stack: String,
-    /// Whether it can only inspect the stack and plan deployments.
+    /// The names of its stacks, which need not exist; sorted.
+    #[prost(string, repeated, tag = "3")]
+    pub stacks: Vec<String>,
+    /// Whether it can only see their states and logs.
     #[prost(bool, tag = "4")]
     pub read_only: bool,
-    /// What the stack may use beyond its own objects, as `KIND=VALUE`; sorted.
+    /// What each stack may use beyond its own objects, as `KIND=VALUE`; sorted.
     #[prost(string, repeated, tag = "5")]
     pub allowances: Vec<String>,
     /// When it expires.
@@ -38,6 +38,16 @@ pub struct DeployKey {
 const FOLLOWER_PREFIX: &str = "follower.";
 
 impl DeployKey {
+    /// The allowance for `exec`, `debug` and `cp`, which includes that for one-off commands.
+    pub const SHELL: &str = "option=shell";
+
+    /// Whether it may open a shell in the tasks that it could deploy.
+    pub fn has_shell(&self) -> bool {
+        self.allowances
+            .iter()
+            .any(|allowance| allowance == Self::SHELL)
+    }
+
     /// Returns the name of the key with which a followed branch is deployed to a stack.
     pub fn name_for_follower(stack: &str) -> String {
         format!("{FOLLOWER_PREFIX}{stack}")

@@ -9,6 +9,7 @@
 pub mod alerting;
 mod attachment;
 pub mod autoscale;
+mod build;
 pub mod claim;
 pub mod cluster;
 pub mod config;
@@ -56,6 +57,7 @@ pub mod wire;
 pub use alerting::Alerting;
 pub use attachment::{NetworkAttachment, NodeAttachment, NodeNetwork};
 pub use autoscale::{Autoscale, Autoscaled};
+pub use build::Build;
 pub use claim::{ClaimState, DataAccess, DataClaim, anonymous_volume, is_anonymous_volume_of};
 pub use cluster::{
     Cluster, ClusterBackups, ClusterSpec, Exposure, JoinTokens, Revocation, RootCa, RootRotation,
@@ -78,7 +80,10 @@ pub use http::{HttpRules, Maintenance, PageProbes, ResponseCounts};
 pub use image::{ClusterImage, ImageBlob};
 pub use key::{BuildSpec, DeployKey};
 pub use meta::Meta;
-pub use naming::{ComposeNaming, ComposeOrigin, is_named_after, short_name};
+pub use naming::{
+    ComposeNaming, ComposeOrigin, full_name, is_named_after, short_name, spellings, swarm_name,
+    variables_owner, variables_secret,
+};
 pub use network::{Network, NetworkSpec, Slice};
 pub use node::{
     AddressRange, Availability, Certificate, ManagerMember, Node, NodeDescription, NodeRole,

@@ -1,4 +1,4 @@
-//! The names that Docker Compose gives to containers.
+//! The names of services, and those that Docker Compose and Swarm give to their containers.
 
 /// Gives the containers of a service the names and labels of Docker Compose. Without it, they have
 /// those of Swarm.
@@ -42,15 +42,63 @@ impl ComposeNaming {
     }
 }
 
-/// Returns the name that a service has in the files of its application: `db` for `shop_db`.
+/// Returns the name of an application's service in all lists, messages and commands: `shop/db`.
+pub fn full_name(application: &str, service: &str) -> String {
+    format!("{application}/{service}")
+}
+
+/// Returns the name of a service or a task as Swarm spells it: `shop_db` for `shop/db`. DNS, Docker's
+/// API and the names of containers and volumes need this, because they allow no slash.
+pub fn swarm_name(name: &str) -> String {
+    name.replace('/', "_")
+}
+
+/// Returns all names that Swarm spells like this one. Only one service can have any of them.
+pub fn spellings(name: &str) -> Vec<String> {
+    let plain = swarm_name(name);
+    let separators = plain.match_indices('_');
+    let mut names: Vec<String> = separators
+        .map(|(at, _)| full_name(&plain[..at], &plain[at + 1..]))
+        .collect();
+    names.push(plain);
+    names
+}
+
+/// Returns the name that a service has in the files of its application: `db` for `shop/db`, and for
+/// Swarm's `shop_db`.
 pub fn short_name<'a>(application: &str, service: &'a str) -> &'a str {
     let rest = service.strip_prefix(application);
-    rest.and_then(|rest| rest.strip_prefix('_'))
+    rest.and_then(|rest| rest.strip_prefix(['/', '_']))
         .unwrap_or(service)
+}
+
+/// Returns the name of the secret that has the variables of an application. The name of an
+/// application has no dot, so no deploy key owns this secret.
+pub fn variables_secret(application: &str) -> String {
+    format!("env.{application}")
+}
+
+/// Returns the application whose variables the secret with this name has.
+pub fn variables_owner(secret: &str) -> Option<&str> {
+    secret.strip_prefix("env.")
 }
 
 /// Whether a container has the name of an application, alone or before a separator.
 pub fn is_named_after(container: &str, application: &str) -> bool {
     let rest = container.strip_prefix(application);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '_']))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_spelling_leads_to_the_name() {
+        for typed in ["my_shop/db", "my_shop_db"] {
+            assert_eq!(spellings(typed), ["my/shop_db", "my_shop/db", "my_shop_db"]);
+            assert_eq!(short_name("my_shop", typed), "db");
+        }
+        assert_eq!(spellings("web"), ["web"]);
+    }
 }

@@ -211,7 +211,7 @@ pub struct NodeStatus {
     /// The Raft term of the entry at that index.
     #[prost(uint64, tag = "24")]
     pub shared_log_term: u64,
-    /// Whether a former manager has come back with later entries, and was turned away.
+    /// Whether a former manager has come back with later entries, and was refused.
     #[prost(bool, tag = "23")]
     pub has_later_entries: bool,
     /// The shutdown of its host, from its beginning until the node is back.

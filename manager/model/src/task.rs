@@ -125,7 +125,7 @@ pub struct StopPolicy {
     pub is_outdated: bool,
     /// Whether it may take minutes for a transfer or a job.
     #[prost(bool, tag = "2")]
-    pub allows_overtime: bool,
+    pub allows_extension: bool,
     /// Until when it runs on as the reserve of its site.
     #[prost(message, optional, tag = "3")]
     pub reserved_until: Option<Timestamp>,
@@ -200,7 +200,7 @@ pub struct TaskStatus {
     pub listening: Option<Listening>,
     /// Whether it is stopping, and has got more than the usual time for a transfer or a job.
     #[prost(bool, tag = "14")]
-    pub in_overtime: bool,
+    pub is_extended: bool,
     /// How long it had been starting when it was last seen at work without an open port, in
     /// milliseconds; 0 if it never was. Its node repeats this report while the work goes on.
     #[prost(uint64, tag = "15")]

@@ -27,8 +27,8 @@ pub enum AuthorGone {
 }
 
 /// Records a key as the author of the services that ask for automatic updates.
-pub fn set_author(view: &View, key: &DeployKey, spec: &mut StackSpec) {
-    let author = if key.name == DeployKey::name_for_follower(&key.stack) {
+pub fn set_author(key: &DeployKey, spec: &mut StackSpec) {
+    let author = if key.name == DeployKey::name_for_follower(&spec.name) {
         key.name.clone()
     } else {
         format!("{}/{}", key.name, key.id)
@@ -36,16 +36,10 @@ pub fn set_author(view: &View, key: &DeployKey, spec: &mut StackSpec) {
 
     for service in &mut spec.services {
         service.labels.remove(AUTHOR_LABEL);
-        if service.task.container.update_interval().is_none() {
-            continue;
-        }
-        if !key.read_only {
+        if service.task.container.update_interval().is_some() {
             service
                 .labels
                 .insert(AUTHOR_LABEL.to_owned(), author.clone());
-        } else if let Some(known) = view.services().named(&service.name) {
-            // A reader plans for somebody else, so its plan shows no change of the author.
-            copy_author(&known.spec, service);
         }
     }
 }
@@ -86,7 +80,7 @@ pub fn author_among(
         .ok_or(AuthorGone::Unfollowed)?;
     Ok(Some(DeployKey {
         name: author.clone(),
-        stack: stack.clone(),
+        stacks: vec![stack.clone()],
         allowances: follower.spec.allowances.clone(),
         quotas: follower.spec.quotas.clone(),
         ..DeployKey::default()

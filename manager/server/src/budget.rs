@@ -22,6 +22,9 @@ const QUESTIONS: usize = 4;
 /// How many images of a key are received at once. Each has a thread for as long as it takes.
 const UPLOADS: usize = 4;
 
+/// How many dashboards a key may have open. The leader summarizes the cluster for each.
+const DASHBOARDS: usize = 16;
+
 /// A key may make this many deployments in a row, and then one in each interval. Every one of them
 /// adds to the log of all managers, and can replace all tasks of its stack.
 const DEPLOYMENT_BURST: u32 = 5;
@@ -40,6 +43,7 @@ pub(crate) struct Budget {
     deployments: Arc<Semaphore>,
     questions: Arc<Semaphore>,
     uploads: Arc<Semaphore>,
+    dashboards: Arc<Semaphore>,
     /// When it may make a whole burst of deployments again.
     rested: Mutex<Instant>,
 }
@@ -70,6 +74,7 @@ impl Budgets {
             deployments: Arc::new(Semaphore::new(1)),
             questions: Arc::new(Semaphore::new(QUESTIONS)),
             uploads: Arc::new(Semaphore::new(UPLOADS)),
+            dashboards: Arc::new(Semaphore::new(DASHBOARDS)),
             rested: Mutex::new(Instant::now()),
         });
         all.insert(id.to_owned(), Arc::downgrade(&budget));
@@ -86,6 +91,15 @@ impl Budget {
             header: Vec::new(),
             missing: 0,
             reserved: None,
+        })
+    }
+
+    /// Counts an open dashboard until the result is dropped. Fails if the caller has too many.
+    pub(crate) fn take_dashboard(&self) -> Result<OwnedSemaphorePermit, Status> {
+        self.dashboards.clone().try_acquire_owned().map_err(|_| {
+            Status::resource_exhausted(format!(
+                "this deploy key has {DASHBOARDS} open dashboards; close one, or give each viewer a key"
+            ))
         })
     }
 

@@ -23,7 +23,7 @@ pub(crate) fn refusal(refusal: Refusal) -> Status {
     match RefusalKind::try_from(refusal.kind) {
         Ok(RefusalKind::Missing) => Status::not_found(refusal.message),
         Ok(RefusalKind::Exists) => Status::already_exists(refusal.message),
-        Ok(RefusalKind::Overtaken) => Status::aborted(refusal.message),
+        Ok(RefusalKind::Conflict) => Status::aborted(refusal.message),
         Ok(RefusalKind::Fenced) => refusal::not_yet(refusal.message),
         Ok(RefusalKind::Invalid) | Err(_) => Status::invalid_argument(refusal.message),
     }

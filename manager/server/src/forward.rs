@@ -117,7 +117,7 @@ impl Gateway {
             Err(Refusal::ByView(_, caller)) if led(&path) => caller,
             Err(Refusal::ByView(status, _) | Refusal::Final(status)) => return Err(status.clone()),
         };
-        if caller.is_stranger() {
+        if caller.is_unauthenticated() {
             // Only a complete request goes on: tonic reserves the memory that a message announces,
             // here or at the leader.
             request = receive(request, MAX_UNAUTHENTICATED_BYTES)

@@ -103,7 +103,7 @@
 //! | question | look in |
 //! |---|---|
 //! | Why was this connection to a manager closed? | `unauthenticated.rs` |
-//! | Why was this node turned away? | `handlers/description.rs` |
+//! | Why was this node refused? | `handlers/description.rs` |
 //! | When is a node down? | `sessions.rs` |
 //! | What is wrong with the cluster? | `handlers/diagnose/` |
 //! | Which tasks does the dashboard show? | `handlers/overview/`, `agent/frontend/dashboard/src/headline.rs` |

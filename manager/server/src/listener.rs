@@ -172,7 +172,7 @@ impl Listening {
 
     /// Returns connections after their handshake. Ends when the receivers are dropped.
     pub(crate) fn connections(mut self, tls: Tls, replica: Replica) -> Connections {
-        let (to_strangers, strangers) = mpsc::channel(64);
+        let (to_unauthenticated, unauthenticated) = mpsc::channel(64);
         let (to_nodes, nodes) = mpsc::channel(64);
         let (to_managers, managers) = mpsc::channel(64);
         let (to_raft, raft) = mpsc::channel(64);
@@ -187,7 +187,7 @@ impl Listening {
                 };
                 let tls = tls.clone();
                 let replica = replica.clone();
-                let to_strangers = to_strangers.clone();
+                let to_unauthenticated = to_unauthenticated.clone();
                 let to_nodes = to_nodes.clone();
                 let to_managers = to_managers.clone();
                 let to_raft = to_raft.clone();
@@ -197,7 +197,7 @@ impl Listening {
                         return;
                     };
                     let role = incoming.role(&replica);
-                    // A node does not count among the strangers.
+                    // A node does not count as unauthenticated.
                     if role.is_some() {
                         incoming.socket().authenticated();
                     }
@@ -210,7 +210,7 @@ impl Listening {
                         incoming._counted = Some(counted);
                     }
                     let queue = match role {
-                        None => to_strangers,
+                        None => to_unauthenticated,
                         Some(Role::Worker) => to_nodes,
                         Some(Role::Manager) if incoming.is_for_raft() => to_raft,
                         Some(Role::Manager) => to_managers,
@@ -221,7 +221,7 @@ impl Listening {
             }
         });
         Connections {
-            strangers,
+            unauthenticated,
             nodes,
             managers,
             raft,
@@ -232,7 +232,7 @@ impl Listening {
 /// The incoming connections, sorted by the kind of peer.
 pub(crate) struct Connections {
     /// Connections without a certificate, or with one of a removed node.
-    pub(crate) strangers: mpsc::Receiver<io::Result<Incoming>>,
+    pub(crate) unauthenticated: mpsc::Receiver<io::Result<Incoming>>,
     /// Connections of workers.
     pub(crate) nodes: mpsc::Receiver<io::Result<Incoming>>,
     /// Connections of managers, which also carry the forwarded requests of many nodes.
@@ -248,7 +248,7 @@ async fn shake_hands(socket: Socket, address: SocketAddr, tls: &Tls) -> Option<I
     let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, accept_tls(socket, tls)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => {
-            tracing::debug!(%address, %error, "a connection without TLS, or of a stranger");
+            tracing::debug!(%address, %error, "a connection without TLS, or without a valid certificate");
             return None;
         }
         Err(_) => return None,

@@ -27,7 +27,7 @@
 //! | `mini_orchestrator_commits_total` | counter | | transactions of the orchestrator |
 //! | `mini_orchestrator_commit_seconds_total` | counter | | time until they were committed |
 //! | `mini_orchestrator_changes_total` | counter | | changes in them |
-//! | `mini_orchestrator_refused_total` | counter | | transactions that were overtaken or refused |
+//! | `mini_orchestrator_refused_total` | counter | | transactions that had a conflict or were refused |
 //!
 //! What belongs to the leader's work counts on the manager that led at that time.
 
@@ -221,7 +221,7 @@ impl Manager {
         );
         counter(
             "mini_orchestrator_refused_total",
-            "Transactions of the orchestrator that were overtaken or refused.",
+            "Transactions of the orchestrator that had a conflict or were refused.",
             read(&counted.refused),
         );
     }

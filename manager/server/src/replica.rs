@@ -208,11 +208,11 @@ impl StateMachine for Machine {
         let mut replies = Vec::with_capacity(batch.transactions.len());
         for transaction in batch.transactions {
             let mut applied = self.state.apply(transaction);
-            // Nobody watches these two, and their old versions would stay in memory.
+            // Nobody watches these, and their old versions would stay in memory.
             applied.events.retain(|event| {
                 !matches!(
                     event.object,
-                    EventObject::Alerting(_) | EventObject::Following(_)
+                    EventObject::Alerting(_) | EventObject::Following(_) | EventObject::Build(_)
                 )
             });
             replies.push(applied.reply);

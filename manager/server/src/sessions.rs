@@ -26,7 +26,7 @@ pub(crate) struct Sessions {
     nodes: BTreeMap<String, Session>,
     /// Why nodes were refused that have not registered since.
     refused: BTreeMap<String, String>,
-    /// When each clone was last turned away, by the ID of the node and the address of the clone.
+    /// When each clone was last refused, by the ID of the node and the address of the clone.
     clones: BTreeMap<(String, String), Instant>,
     /// Locks of the names and addresses that are being given to nodes.
     reservations: BTreeMap<String, Arc<tokio::sync::Mutex<()>>>,
@@ -132,12 +132,12 @@ impl Sessions {
         known.as_deref() != Some(reason)
     }
 
-    /// Why nodes were turned away.
+    /// Why nodes were refused.
     pub(crate) fn refused(&self) -> BTreeMap<String, String> {
         self.refused.clone()
     }
 
-    /// Notes that the clone of a node was turned away. Returns whether that is news.
+    /// Notes that the clone of a node was refused. Returns whether that is news.
     pub(crate) fn note_clone(&mut self, node: &str, from: &str, now: Instant) -> bool {
         self.expire_clones(now);
         let key = (node.to_owned(), from.to_owned());

@@ -41,14 +41,14 @@ impl Manager {
         let (open, closed) = watch::channel(());
         let manager = Manager::open(setup, open).await?;
         let connections = listening.connections(tls, manager.replica().clone());
-        let strangers = ReceiverStream::new(connections.strangers);
+        let unauthenticated = ReceiverStream::new(connections.unauthenticated);
         let nodes = ReceiverStream::new(connections.nodes);
         let managers = ReceiverStream::new(connections.managers);
         let raft = ReceiverStream::new(connections.raft)
             .map(|incoming: io::Result<Incoming>| incoming.and_then(Incoming::move_here));
         let own = manager.clone();
-        let server = for_strangers();
-        tokio::spawn(serve(own, strangers, server, closed.clone()));
+        let server = for_unauthenticated();
+        tokio::spawn(serve(own, unauthenticated, server, closed.clone()));
         let own = manager.clone();
         let server = for_nodes();
         tokio::spawn(serve(own, nodes, server, closed.clone()));
@@ -85,7 +85,7 @@ fn for_nodes() -> Server {
 }
 
 /// The settings for connections without a node's certificate: a short time, and little memory.
-fn for_strangers() -> Server {
+fn for_unauthenticated() -> Server {
     Server::builder()
         .max_concurrent_streams(MAX_REQUESTS)
         .http2_max_header_list_size(MAX_HEADER_BYTES)

@@ -340,7 +340,7 @@ mod tests {
         assert_eq!(connections.make_room(new, now), Err(now + MIN_TIME));
         drop(nodes);
         drop(from_each(1));
-        let _strangers = from_each(2);
+        let _unauthenticated = from_each(2);
         assert_eq!(connections.make_room(new, now), Ok(()));
     }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Network, Node,
-    Revision, Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Alerting, Build, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Network,
+    Node, Revision, Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
 };
 
 /// An object of any kind.
@@ -13,7 +13,7 @@ pub struct Object {
     /// The object itself, as the variant of its kind.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 50"
     )]
     pub kind: Option<Kind>,
 }
@@ -76,6 +76,9 @@ pub enum Kind {
     /// The followed branches and tags.
     #[prost(message, tag = "16")]
     Following(Following),
+    /// The build of a followed commit.
+    #[prost(message, tag = "17")]
+    Build(Build),
 }
 
 /// A change of an object.
@@ -183,4 +186,4 @@ macro_rules! kinds {
 }
 
 // Large objects are boxed, because every change is as large as the largest variant.
-kinds!(Cluster, Alerting, Following, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment, Volume, VolumeOperation, SiteCertificate);
+kinds!(Cluster, Alerting, Following, Build, Task, Config, Stack, Secret, Network, ClusterImage, DataClaim; boxed Node, Service, Revision, Deployment, Volume, VolumeOperation, SiteCertificate);

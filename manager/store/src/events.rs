@@ -5,8 +5,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use model::{
-    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Network, Node,
-    Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume, VolumeOperation,
+    Alerting, Build, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Network,
+    Node, Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume,
+    VolumeOperation,
 };
 
 /// The kind of an event.
@@ -31,6 +32,8 @@ pub struct Event {
     pub object: EventObject,
     /// The actor who requested the change; `None` for the cluster itself.
     pub actor: Option<Arc<str>>,
+    /// What the actor has asked for, such as `restarted`, if the object doesn't show that.
+    pub action: Option<Arc<str>>,
     /// The time of its transaction.
     pub at: Timestamp,
 }
@@ -44,6 +47,8 @@ pub enum EventObject {
     Alerting(Arc<Alerting>),
     /// The followed branches and tags.
     Following(Arc<Following>),
+    /// The build of a followed commit.
+    Build(Arc<Build>),
     /// A node.
     Node(Arc<Node>),
     /// A task.
@@ -90,6 +95,7 @@ event_objects!(
     Cluster,
     Alerting,
     Following,
+    Build,
     Node,
     Task,
     Config,

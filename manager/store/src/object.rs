@@ -1,8 +1,9 @@
 //! The trait for objects in tables.
 
 use model::{
-    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Meta, Network, Node,
-    Revision, Secret, Service, SiteCertificate, Stack, Task, Volume, VolumeOperation,
+    Alerting, Build, Cluster, ClusterImage, Config, DataClaim, Deployment, Following, Meta,
+    Network, Node, Revision, Secret, Service, SiteCertificate, Stack, Task, Volume,
+    VolumeOperation,
 };
 
 /// The index by owner: the service of tasks, revisions and claims, the stack of services and other
@@ -172,3 +173,12 @@ stored!(
 stored!(VolumeOperation, 14, "operation");
 stored!(SiteCertificate, 15, "certificate");
 stored!(Following, 16, "list of followed branches");
+stored!(
+    Build,
+    17,
+    "build",
+    const GROUPS: usize = 1;,
+    fn group(&self, _: usize) -> Option<&str> {
+        Some(&self.stack)
+    }
+);

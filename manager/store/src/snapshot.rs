@@ -98,7 +98,8 @@ impl State {
             .chain(objects(&self.volumes))
             .chain(objects(&self.operations))
             .chain(objects(&self.certificates))
-            .chain(objects(&self.following));
+            .chain(objects(&self.following))
+            .chain(objects(&self.builds));
         let answers = self.requests.clone();
         let requests = self.request_order.into_iter().filter_map(move |id| {
             let reply = answers.get(&id)?.clone();
@@ -158,6 +159,7 @@ impl State {
             Kind::Cluster(cluster) => drop(self.clusters.put(cluster)),
             Kind::Alerting(alerting) => drop(self.alerting.put(alerting)),
             Kind::Following(following) => drop(self.following.put(following)),
+            Kind::Build(build) => drop(self.builds.put(build)),
             Kind::Node(node) => drop(self.nodes.put(*node)),
             Kind::Task(task) => drop(self.tasks.put(task)),
             Kind::Config(config) => drop(self.configs.put(config)),

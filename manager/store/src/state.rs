@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 use model::{
-    Alerting, Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL, Following,
-    Network, Node, Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp, Volume,
-    VolumeOperation,
+    Alerting, Build, Cluster, ClusterImage, Config, DataClaim, Deployment, FEATURE_LEVEL,
+    Following, Network, Node, Revision, Secret, Service, SiteCertificate, Stack, Task, Timestamp,
+    Volume, VolumeOperation,
 };
 
 use crate::change::{Action, Change, Kind, Object, Removal};
@@ -27,6 +27,7 @@ pub struct State {
     pub(crate) clusters: Table<Cluster>,
     pub(crate) alerting: Table<Alerting>,
     pub(crate) following: Table<Following>,
+    pub(crate) builds: Table<Build>,
     pub(crate) nodes: Table<Node>,
     pub(crate) tasks: Table<Task>,
     pub(crate) configs: Table<Config>,
@@ -154,6 +155,22 @@ impl State {
         self.deployments.in_group(BY_OWNER, stack_id)
     }
 
+    /// The service with this name in any spelling: `shop/web`, or Swarm's `shop_web`.
+    pub fn service_spelled(&self, name: &str) -> Option<&Arc<Service>> {
+        let names = model::spellings(name);
+        names.iter().find_map(|name| self.services.named(name))
+    }
+
+    /// The builds of followed commits.
+    pub fn builds(&self) -> &Table<Build> {
+        &self.builds
+    }
+
+    /// The builds of the application with this name, by ID.
+    pub fn builds_of(&self, stack: &str) -> impl Iterator<Item = &Arc<Build>> {
+        self.builds.in_group(BY_OWNER, stack)
+    }
+
     /// The secrets.
     pub fn secrets(&self) -> &Table<Secret> {
         &self.secrets
@@ -248,9 +265,11 @@ impl State {
             at,
             changes,
             actor,
+            action,
             ..
         } = transaction;
         let actor = (!actor.is_empty()).then(|| Arc::<str>::from(actor));
+        let action = (!action.is_empty()).then(|| Arc::<str>::from(action));
         let (refusal, events) = if term != 0 && term != self.term {
             (Some(Refusal::fenced(term, self.term)), Vec::new())
         } else {
@@ -258,7 +277,7 @@ impl State {
             let before = self.clone();
             match changes
                 .into_iter()
-                .map(|change| self.change(change, at, actor.clone()))
+                .map(|change| self.change(change, at, actor.clone(), action.clone()))
                 .collect::<Result<Vec<_>, _>>()
             {
                 Ok(events) => (None, events),
@@ -304,6 +323,7 @@ impl State {
         change: Change,
         at: Timestamp,
         actor: Option<Arc<str>>,
+        action: Option<Arc<str>>,
     ) -> Result<Event, Refusal> {
         let unknown = || Refusal::invalid("a change of a kind that this version does not know");
         let version = self.version;
@@ -324,6 +344,7 @@ impl State {
         Ok(Event {
             version,
             actor,
+            action,
             kind,
             object,
             at,
@@ -345,6 +366,7 @@ impl State {
             }
             Kind::Alerting(alerting) => create(&mut self.alerting, alerting, version, at),
             Kind::Following(following) => create(&mut self.following, following, version, at),
+            Kind::Build(build) => create(&mut self.builds, build, version, at),
             Kind::Node(node) => create(&mut self.nodes, *node, version, at),
             Kind::Task(task) => create(&mut self.tasks, task, version, at),
             Kind::Config(config) => create(&mut self.configs, config, version, at),
@@ -376,6 +398,7 @@ impl State {
             Kind::Cluster(cluster) => update(&mut self.clusters, cluster, version, at),
             Kind::Alerting(alerting) => update(&mut self.alerting, alerting, version, at),
             Kind::Following(following) => update(&mut self.following, following, version, at),
+            Kind::Build(build) => update(&mut self.builds, build, version, at),
             Kind::Node(node) => update(&mut self.nodes, *node, version, at),
             Kind::Task(task) => update(&mut self.tasks, task, version, at),
             Kind::Config(config) => update(&mut self.configs, config, version, at),
@@ -401,6 +424,7 @@ impl State {
     fn remove(&mut self, removal: &Removal) -> Option<Result<EventObject, Refusal>> {
         match removal.table {
             Cluster::TABLE => Some(Err(Refusal::invalid("the cluster itself can't be removed"))),
+            Build::TABLE => Some(remove(&mut self.builds, removal)),
             Node::TABLE => Some(remove(&mut self.nodes, removal)),
             Task::TABLE => Some(remove(&mut self.tasks, removal)),
             Config::TABLE => Some(remove(&mut self.configs, removal)),

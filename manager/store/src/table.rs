@@ -123,7 +123,7 @@ impl<T: Stored> Table<T> {
             return Err(Refusal::missing(T::NOUN, id));
         };
         if version != 0 && known.meta().version != version {
-            return Err(Refusal::overtaken(
+            return Err(Refusal::conflict(
                 T::NOUN,
                 id,
                 version,

@@ -80,11 +80,11 @@ fn transactions_are_applied_completely_or_not_at_all() {
         ),
         (
             vec![Change::update(config("a", "two", 9))],
-            RefusalKind::Overtaken,
+            RefusalKind::Conflict,
         ),
         (
             vec![Change::remove(&config("a", "one", 9))],
-            RefusalKind::Overtaken,
+            RefusalKind::Conflict,
         ),
         (
             vec![Change::remove(&config("b", "one", 0))],
@@ -243,6 +243,7 @@ fn watchers_see_all_events_or_have_to_list_again() {
         at: Timestamp::EPOCH,
         version,
         actor: None,
+        action: None,
         kind: EventKind::Created,
         object: EventObject::Config(Arc::new(config("a", "one", version))),
     };
@@ -366,6 +367,7 @@ fn everything() -> Transaction {
     Transaction {
         request_id: "request".into(),
         actor: String::new(),
+        action: String::new(),
         feature_level: 1,
         term: 3,
         at: Timestamp::from_secs(1_700_000_000),

@@ -28,6 +28,9 @@ pub struct Transaction {
     /// cluster itself.
     #[prost(string, tag = "6")]
     pub actor: String,
+    /// What the actor has asked for, such as `restarted`; empty if the changes show that.
+    #[prost(string, tag = "7")]
+    pub action: String,
 }
 
 /// A log entry: independent transactions that were proposed together.
@@ -79,7 +82,7 @@ pub enum RefusalKind {
     /// An ID or a name exists already.
     Exists = 2,
     /// An object was changed since it was read.
-    Overtaken = 3,
+    Conflict = 3,
     /// Another manager leads now.
     Fenced = 4,
 }
@@ -110,11 +113,11 @@ impl Refusal {
         )
     }
 
-    pub(crate) fn overtaken(noun: &str, id: &str, based_on: u64, now: u64) -> Self {
+    pub(crate) fn conflict(noun: &str, id: &str, based_on: u64, now: u64) -> Self {
         let message = format!(
             "{noun} `{id}` was changed in the meantime (version {now}, this change is based on {based_on}); check it and try again"
         );
-        Refusal::new(RefusalKind::Overtaken, message)
+        Refusal::new(RefusalKind::Conflict, message)
     }
 
     pub(crate) fn fenced(built: u64, now: u64) -> Self {

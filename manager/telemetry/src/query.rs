@@ -162,33 +162,24 @@ impl Names {
             Names::Typed(names) => names.iter().any(|name| {
                 means_service(name, service) || site.is_some_and(|site| means_site(name, site))
             }),
-            Names::Services(names) => names.contains(service) || names.contains(&in_stack(service)),
+            Names::Services(names) => names.contains(service),
             Names::Site(name) => site == Some(name),
             Names::Applications(names) => names.iter().any(|name| {
                 let rest = service.trim_start_matches('/').strip_prefix(name.as_str());
-                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '_']))
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
             }),
         }
     }
 }
 
-/// Returns the name that a project's service gets when the project becomes a stack. Its history
-/// goes on under that name.
-fn in_stack(service: &str) -> String {
-    service.replacen('/', "_", 1)
-}
-
+/// A service is meant by its name, by either part of it, and by Swarm's spelling.
 fn means_service(typed: &str, service: &str) -> bool {
-    if let Some((project, own)) = service.split_once('/') {
-        return [service, project, own, &in_stack(service)].contains(&typed);
+    match service.split_once('/') {
+        Some((application, own)) => {
+            [service, application, own, &service.replacen('/', "_", 1)].contains(&typed)
+        }
+        None => typed == service,
     }
-    let is_stack = service
-        .strip_prefix(typed)
-        .is_some_and(|rest| rest.starts_with('_'));
-    let is_short_name = service
-        .strip_suffix(typed)
-        .is_some_and(|rest| rest.ends_with('_'));
-    typed == service || is_stack || is_short_name
 }
 
 /// A host name stands for all its ports and paths.

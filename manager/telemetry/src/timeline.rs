@@ -54,7 +54,7 @@ impl Deployment {
     fn has(&self, release: &Release) -> bool {
         let own_name = release.service.strip_prefix(&self.application);
 
-        own_name.is_some_and(|name| name.starts_with('_'))
+        own_name.is_some_and(|name| name.starts_with('/'))
             && release.version == format!("deployment {}", self.number)
             && release.time >= self.time - SignedDuration::from_secs(1)
     }

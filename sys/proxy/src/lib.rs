@@ -21,7 +21,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{SockType, getsockopt, sockopt};
 
 use epoll::Epoll;
-pub use source::STRANGER_SOURCE;
+pub use source::EXTERNAL_SOURCE;
 use tcp::{Connection, Progress};
 use udp::{Flow, Sender};
 

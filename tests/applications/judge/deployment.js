@@ -113,7 +113,7 @@ class Deployment {
 
   /** Returns the node of each running task of `app` in a stack. */
   async nodes() {
-    const listed = succeeded(await this.run('minictl', 'service', 'ps', '--format', '{{.Node}} {{.CurrentState}}', 'shop_app'));
+    const listed = succeeded(await this.run('minictl', 'service', 'ps', '--format', '{{.Node}} {{.CurrentState}}', 'shop/app'));
     return (listed.output.match(/^node\d(?= Running)/gm) ?? []).sort();
   }
 

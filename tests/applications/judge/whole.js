@@ -15,7 +15,7 @@ const GOOD = { WEB_APPLICATION: 'web', WORKER_MODULE: 'tiers' };
 const CELLS = [
   { name: 'update', release: 2, code: 0, seen: /^1 2$/ },
   { name: 'last-service-fails', release: 3, faults: { WORKER_MODULE: 'missing' }, code: UNDONE, seen: /^2( 3 2)?$/ },
-  { name: 'rollback', command: 'compose rollback --to 1', release: 1, code: 0, seen: /^2 1$/ },
+  { name: 'rollback', command: 'rollback --to 1', release: 1, code: 0, seen: /^2 1$/ },
   { name: 'bad-rename', site: 'front', release: 2, faults: { WEB_APPLICATION: 'without_routes' }, code: UNDONE, seen: /^1$/ },
   { name: 'rename', site: 'www', release: 2, code: 0, seen: /^1 2$/ },
 ];
@@ -64,7 +64,7 @@ class Tiers {
     if (code !== cell.code) throw new Error(`the exit code is ${code}`);
 
     this.describe(this.deployed);
-    if ((await this.mini('compose plan')).code !== 0) throw new Error('the files that have worked last plan a change');
+    if ((await this.mini('plan')).code !== 0) throw new Error('the files that have worked last plan a change');
     return `exit code ${code}; ${pages.length} pages, from the releases ${seen}`;
   }
 

@@ -99,13 +99,13 @@ fn step(task: &Task) -> String {
 
 /// A service that is healthy soon, and one that waits for it.
 fn gated(stack: &str) -> StackSpec {
-    let mut first = sleeper(&format!("{stack}_db"));
+    let mut first = sleeper(&format!("{stack}/db"));
     first.task.container.healthcheck = Some(HealthCheck {
         test: ["CMD", "true"].map(str::to_owned).to_vec(),
         interval_ms: 100,
         ..HealthCheck::default()
     });
-    let mut second = sleeper(&format!("{stack}_web"));
+    let mut second = sleeper(&format!("{stack}/web"));
     second.depends_on = vec![Dependency {
         service: first.name.clone(),
         condition: DependencyCondition::Healthy.into(),

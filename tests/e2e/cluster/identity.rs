@@ -223,7 +223,7 @@ fn a_host_can_change_its_address() {
             && cluster.node_field("node1", "node2", "Status") == "Ready";
         is_there.then_some(())
     });
-    assert!(!cluster.log("node1").contains("one identity on two hosts"));
+    assert!(!cluster.log("node1").contains("duplicate node identity"));
     // Messages from the new address are accepted.
     cluster.on("node2", "cluster leave").ok();
     assert_eq!(cluster.node_field("node1", "node2", "Status"), "Down");
@@ -287,7 +287,7 @@ fn a_cloned_host_is_reported() {
     cluster.lab("start", "node3").ok();
     cluster.eventually("the manager reports it", || {
         let log = cluster.log("node1");
-        log.contains("one identity on two hosts").then_some(())
+        log.contains("duplicate node identity").then_some(())
     });
     cluster.eventually("the clone says so", || {
         let info = cluster.on("node3", "info");

@@ -144,7 +144,7 @@ fn a_manager_from_the_time_when_it_was_alone_runs_no_second_cluster() {
             .contains("node1")
             .then_some(())
     });
-    assert!(!cluster.log("node2").contains("ends its tasks"));
+    assert!(!cluster.log("node2").contains("stops its tasks"));
 
     cluster.on("node1", "cluster leave --force").ok();
     cluster.on("node2", "node demote node1").ok();

@@ -61,7 +61,7 @@ fn ports_are_open_only_while_another_host_needs_them() {
     let Some(cluster) = hosts() else {
         return;
     };
-    in_shop(&cluster, "node1", "minictl compose plan").code(2);
+    in_shop(&cluster, "node1", "minictl plan").code(2);
     cluster.on("node1", "info").ok().has("inactive");
 
     let deployed = in_shop(&cluster, "node1", "minictl up -d --monitor 0s").ok();

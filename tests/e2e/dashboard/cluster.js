@@ -23,7 +23,7 @@ services:
     deploy: {replicas: 2, update_config: {monitor: 500ms}, rollback_config: {monitor: 500ms}}
 `;
 const deploy = (version) => minictl("stack up -d -c", writeFile("shop.yaml", stack(version)), "shop");
-const replicas = () => minictl("service ls -f name=shop_web --format {{.Replicas}}");
+const replicas = () => minictl("service ls -f name=shop/web --format {{.Replicas}}");
 
 withPage(async (page, step) => {
   /** Confirms the action whose dialog is open. */
@@ -55,14 +55,14 @@ withPage(async (page, step) => {
     await page.keyboard.type("touch /tmp/ready; echo $((6 * 7))x\n");
     await shows(page, "#screen", "42x");
     await page.keyboard.type("sleep 777\n");
-    const sleeps = () => minictl("service exec shop_db ps").includes("sleep 777");
+    const sleeps = () => minictl("service exec shop/db ps").includes("sleep 777");
     await eventually("the command runs", sleeps);
     await click(page, "button", "Close");
     await eventually("closing the shell hangs up", () => !sleeps());
     await page.keyboard.press("Escape");
     await shows(page, "#headline", "3 of 3 tasks");
     // A deployment that is replaced before its site has been watched is no target for a rollback.
-    await eventually("the deployment has succeeded", () => minictl("stack history shop --format {{.Status}}").includes("running"));
+    await eventually("the deployment has succeeded", () => minictl("deployments shop --format {{.Status}}").includes("running"));
   });
 
   await step("an update under load is seen from the first box to the last", async () => {
@@ -74,17 +74,17 @@ withPage(async (page, step) => {
       new MutationObserver(note).observe(document.body, { subtree: true, childList: true });
     });
     deploy("v2");
-    await shows(page, "#headline", "shop_web updating 1/2");
-    await click(page, "link", "shop_web");
+    await shows(page, "#headline", "shop/web updating 1/2");
+    await click(page, "link", "shop/web");
     await click(page, "button", "Approve");
-    await confirm("minictl service approve -d shop_web");
-    await shows(page, "#updates", /shop_web updated 2\/2 · [1-9][\d,]* requests, 0 failed/);
+    await confirm("minictl service approve -d shop/web");
+    await shows(page, "#updates", /shop\/web updated 2\/2 · [1-9][\d,]* requests, 0 failed/);
     await shows(page, "#headline", "0 failed requests in");
     await shows(page, "#plots", "Requests");
     await page.locator("#updates .old").first().waitFor({ state: "detached" });
     const seen = await page.evaluate(() => [...seen]);
     for (const slot of [1, 2]) {
-      for (const box of ["old: shop_web.N, running", "new: shop_web.N, starting", "old: shop_web.N, draining", "new: shop_web.N, running"]) {
+      for (const box of ["old: shop/web.N, running", "new: shop/web.N, starting", "old: shop/web.N, draining", "new: shop/web.N, running"]) {
         assert(seen.includes(box.replace("N", slot)), `${box} of slot ${slot} in ${seen}`);
       }
     }
@@ -95,8 +95,8 @@ withPage(async (page, step) => {
 
   await step("a stack shows what a deployment has changed", async () => {
     await click(page, "link", "Stack shop");
-    await shows(page, "#deployments", /Deployment 2.*shop_web: command: .*v1.* -> .*v2/);
-    await shows(page, "#lines", /shop_web\.\d@node\d ready/);
+    await shows(page, "#deployments", /Deployment 2.*shop\/web: command: .*v1.* -> .*v2/);
+    await shows(page, "#lines", /shop\/web\.\d@node\d ready/);
   });
 
   await step("a rollback says what it would change", async () => {
@@ -106,23 +106,23 @@ withPage(async (page, step) => {
   });
 
   await step("a service is scaled, and that is undone", async () => {
-    await click(page, "link", "Service shop_web");
+    await click(page, "link", "Service shop/web");
     await click(page, "button", "Scale");
     await page.getByLabel("Number of tasks").fill("1");
     await shows(page, "#warning", "1 task will be stopped");
     await checkAccessibility(page);
-    await confirm("minictl service scale -d shop_web=1");
+    await confirm("minictl service scale -d shop/web=1");
     await eventually("one task", () => replicas() === "1/1");
     await click(page, "button", "Undo");
-    await confirm("minictl service scale -d shop_web=2");
+    await confirm("minictl service scale -d shop/web=2");
     await eventually("two tasks", () => replicas() === "2/2");
   });
 
   await step("a restart is cancelled", async () => {
     await click(page, "button", "Restart");
-    await confirm("minictl service update -d --force shop_web");
+    await confirm("minictl service update -d --force shop/web");
     await click(page, "button", "Cancel update");
-    await confirm("minictl service cancel -d shop_web");
+    await confirm("minictl service cancel -d shop/web");
     await shows(page, "#updates", "rolled back 2/2");
   });
 
@@ -138,7 +138,7 @@ withPage(async (page, step) => {
     await shows(page, "#warning", "will be moved");
     for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
     await shows(page, ".node", /node2.*drain(ing|ed)/);
-    await page.waitForFunction(() => window.moved?.startsWith("shop_web."));
+    await page.waitForFunction(() => window.moved?.startsWith("shop/web."));
     await shows(page, "#headline", "1 failed request in");
     // The box slides in from a place that a narrower window doesn't have.
     await page.waitForFunction(() => document.getAnimations().length === 0);
@@ -182,7 +182,7 @@ withPage(async (page, step) => {
     minictl("service create -d --name quiet --replicas 0 --secret api-key --cap-add NET_ADMIN -e DSN=swordfish", IMAGE);
     await lists(page, "networks", /shop_default\s*overlay/);
     await lists(page, "secrets", "api-key");
-    await lists(page, "events", /\d:\d\d\s*service\s*create\s*shop_web/);
+    await lists(page, "events", /\d:\d\d\s*service\s*create\s*shop\/web/);
     await page.fill("#event-search", "API-key");
     await page.keyboard.press("Enter");
     await shows(page, "[data-of=events] tr:only-child", /secret\s*create\s*api-key/);

@@ -63,7 +63,7 @@ withPage(async (page, step) => {
     await page.mouse.down();
     await page.mouse.up();
     await shows(page, "#paths tr:first-child", /\/fail\s*5\s*100%/);
-    await shows(page, "#newest", /500.*GET \/fail\s*shop_web.1\s*deployment 2/);
+    await shows(page, "#newest", /500.*GET \/fail\s*shop\/web.1\s*deployment 2/);
     await shows(page, "#moment", "Requests and logs from");
     await shows(page, "#lines", "tick of v2");
     await shows(page, "#plots", "Memory");
@@ -73,7 +73,7 @@ withPage(async (page, step) => {
   await step("the site is rolled back, on a phone", async () => {
     await page.setViewportSize({ width: 360, height: 700 });
     await click(page, "button", "Roll back");
-    await confirm("minictl stack rollback -d shop");
+    await confirm("minictl rollback -d -p shop");
     await eventually("the first version answers", () => visit("/").startsWith("v1 "));
     assert(await page.evaluate(() => panel.scrollWidth <= innerWidth), "the panel fits");
     await click(page, "link", "Close");

@@ -96,7 +96,7 @@ services:
     let small = Terminal::open(&cluster, 80, 24);
     let large = Terminal::open(&cluster, 200, 50);
     for terminal in [&small, &large] {
-        terminal.shows(&["shop_web  0/1 running"]);
+        terminal.shows(&["shop/web  0/1 running"]);
         let screen = terminal.press("Tab").shows(&[
             "All is well · 1 of 1 manager · 2 nodes",
             "waits for db healthy 0/1",
@@ -116,7 +116,7 @@ services:
     small.press("Right End").shows(&[">◐ db.1"]);
     small
         .press("l")
-        .shows(&["Logs: Task shop_db.1", "␛[2J␛]0;title␇needle", "hay"]);
+        .shows(&["Logs: Task shop/db.1", "␛[2J␛]0;title␇needle", "hay"]);
     small.press("/ N E E D Enter").shows(&["/NEED "]);
     cluster.eventually("the search hides other lines", || {
         (!small.shows(&["needle"]).contains("hay")).then_some(())
@@ -124,38 +124,38 @@ services:
     small.press("Escape").shows(&[">◐ db.1"]);
     small
         .press("Enter")
-        .shows(&["Task shop_db.1", "[Shell]", "not healthy yet"]);
+        .shows(&["Task shop/db.1", "[Shell]", "not healthy yet"]);
 
     // A command in a shell opens the gate.
     small.press("s").shows(&["/ #"]);
     small
         .press("'touch /tmp/ready; exit' Enter")
-        .shows(&["Task shop_db.1"]);
+        .shows(&["Task shop/db.1"]);
     large.shows(&["2 of 2 tasks", "● web.1"]);
 
     let replicas = || {
         cluster
             .on(
                 "node1",
-                "service ls -f name=shop_web --format {{.Replicas}}",
+                "service ls -f name=shop/web --format {{.Replicas}}",
             )
             .ok()
             .text()
     };
-    large.press("Tab").shows(&["shop_web  1/1 running"]);
+    large.press("Tab").shows(&["shop/web  1/1 running"]);
     large
         .press("End Enter")
-        .shows(&["Service shop_web", "[Scale]"]);
+        .shows(&["Service shop/web", "[Scale]"]);
     large
         .press("Down Down Enter 3 Enter")
-        .shows(&["$ minictl service scale -d shop_web=3", "Run it?"]);
+        .shows(&["$ minictl service scale -d shop/web=3", "Run it?"]);
     large
         .press("y")
         .shows(&["Done:", "u to undo", "4 of 4 tasks"]);
     assert_eq!(replicas(), "3/3");
     large
         .press("u")
-        .shows(&["2 tasks will be stopped", "shop_web=1"]);
+        .shows(&["2 tasks will be stopped", "shop/web=1"]);
     large.press("y").shows(&["2 of 2 tasks"]);
 
     cluster

@@ -288,7 +288,7 @@ fn damaged_records_are_reported_and_can_be_removed() {
         host.minictl(format!("{kind} inspect hurt"))
             .refused(1, &["damaged"]);
     }
-    let told = host.minictl("system doctor").code(1);
+    let told = host.minictl("doctor").code(1);
     assert!(
         told.stdout.contains("minictl volume rm -f hurt")
             && told.stdout.contains("minictl network rm hurt"),

@@ -46,16 +46,16 @@ fn from_bare_servers_to_updates_under_load() {
     let blog = repository().join("tests/demo/blog.yaml");
     let deploy = format!("minictl stack deploy -q -c {} blog", blog.display());
     typed(&deploy);
-    typed("minictl node ls; minictl stack ls; minictl service ps blog_blog-server");
+    typed("minictl node ls; minictl stack ls; minictl service ps blog/blog-server");
     typed("minictl network inspect -f {{.Driver}} ingress").prints("overlay");
 
     let addresses = SERVERS.map(|(_, address)| format!("{address}:3001"));
     let mut load = Load::start(&cluster, LAPTOP, "-c 25", &addresses);
     for line in [
-        "minictl service scale -q blog_blog-server=10",
-        "minictl service scale -q blog_blog-server=3",
+        "minictl service scale -q blog/blog-server=10",
+        "minictl service scale -q blog/blog-server=3",
         &format!("TAG=v2 {deploy}"),
-        "minictl service update -q --force blog_blog-server",
+        "minictl service update -q --force blog/blog-server",
     ] {
         load.phase(line);
         typed(line);

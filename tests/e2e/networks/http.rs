@@ -283,7 +283,7 @@ secrets:
         cluster
             .on("node1", ["stack", "up", "-q", "-c", &compose, "shop"])
             .ok();
-        let service = cluster.on("node1", "service inspect shop_web").ok().json();
+        let service = cluster.on("node1", "service inspect shop/web").ok().json();
         names.push(service[0]["Spec"]["Labels"]["mini.http.tls.certificate"].clone());
         for node in ["node1", "node2"] {
             let address = cluster.address(node);

@@ -31,7 +31,7 @@ fn all_nodes_serve_one_certificate_and_a_new_leader_finishes_its_renewal() {
 
     let plain = |port| format!("ports: [{{published: {port}, target: 80, mode: http}}], {FAST}");
     lab.up("other", "other", "x-https: {host: shop.test, port: 80}")
-        .refused(1, &["`shop_web` has the same host"]);
+        .refused(1, &["`shop/web` has the same host"]);
     lab.up("other", "other", &plain(443))
         .refused(1, &["serves HTTPS on port 443"]);
     lab.up("other", "other", &plain(80)).ok();
@@ -61,7 +61,7 @@ fn all_nodes_serve_one_certificate_and_a_new_leader_finishes_its_renewal() {
     cluster
         .on("node1", "certificate renew shop.test")
         .refused(1, &["its renewal has failed"]);
-    for view in ["certificate ls", "doctor", "why shop_web"] {
+    for view in ["certificate ls", "doctor", "why shop/web"] {
         cluster.on("node1", view).has("reach the ACME server");
     }
     cluster.get("-k https://shop.test").has("shop ");
@@ -93,7 +93,7 @@ fn an_update_counts_its_requests_and_is_rolled_back_if_more_of_them_fail() {
     let mut load = lab.cluster.load("--timeout 60", &["node1"]);
     load.phase("a version that runs, but fails");
     up("broken", "monitor: 1h")
-        .refused(3, &["the front page of shop_web answers with errors"])
+        .refused(3, &["the front page of shop/web answers with errors"])
         .has("\n0 of ");
     load.none_failed();
     lab.cluster.get("shop.test:3001").has("two ");
@@ -110,10 +110,10 @@ fn an_update_counts_its_requests_and_is_rolled_back_if_more_of_them_fail() {
     );
     let history = lab
         .cluster
-        .on("node1", "stack history --format {{.Status}} shop");
+        .on("node1", "deployments --format {{.Status}} shop");
     assert_eq!(history.ok().lines()[..2], ["failed", "rolled back"]);
     lab.cluster.eventually("the port is named", || {
-        let told = lab.cluster.on("node1", "why shop_web").stdout;
+        let told = lab.cluster.on("node1", "why shop/web").stdout;
         told.contains("refuses connections to its port 99")
             .then_some(())
     });

@@ -91,13 +91,13 @@ fn a_failed_migration_and_a_failed_release_succeed_when_they_are_repeated() {
     };
     let failed = up(&cluster, &file(BUSYBOX)).code(1);
     assert!(!failed.stdout.contains("deployed"), "{failed}");
-    assert_alert(&cluster, "s_migrate", "non-zero exit");
+    assert_alert(&cluster, "s/migrate", "non-zero exit");
     cluster.sh("node1", "touch /srv/ready").ok();
     up(&cluster, &file(BUSYBOX)).ok().has("deployed");
     cluster.on("node1", "service ls").ok().has("1/1 completed");
     cluster.eventually("the host name resolves", || {
         cluster
-            .on("node1", "service exec s_web nslookup host1.")
+            .on("node1", "service exec s/web nslookup host1.")
             .stdout
             .contains("Name:")
             .then_some(())
@@ -166,12 +166,12 @@ secrets: {{cert: {{file: {certificate}.pem}}, key: {{file: {key}.key}}}}
             -startdate 20200101000000Z -enddate $(date -ud tomorrow +%Y%m%d%H%M%SZ)";
     cluster.host().script(short).ok();
     deploy("short", "new").ok();
-    assert_alert(&cluster, "s_web", "certificate expires");
+    assert_alert(&cluster, "s/web", "certificate expires");
     deploy("new", "new").ok();
-    cluster.on("node1", "stack rollback s").ok();
+    cluster.on("node1", "rollback s").ok();
     metrics(&cluster)
-        .has("name=\"s_web\"} 0")
-        .has("mini_certificate_end_seconds{service=\"s_web\",names=\"shop.test\"");
+        .has("name=\"s/web\"} 0")
+        .has("mini_certificate_end_seconds{service=\"s/web\",names=\"shop.test\"");
 }
 
 #[test]

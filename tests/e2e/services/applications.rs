@@ -78,7 +78,7 @@ const EVERY_DAY: &str = r#"
     code 7 minictl compose exec db sh -c 'exit 7'
     refuses 'did you mean' minictl compose exec wbe true
     prints 'sleep 9999' minictl compose top db
-    prints shop_web.1 minictl compose stats --no-stream web
+    prints shop/web.1 minictl compose stats --no-stream web
 
     mkdir -p ../in/sub; echo 1 >../in/sub/a; ln -s sub/a ../in/link; head -c 3M /dev/urandom >../in/big
     minictl compose cp ../in web:/tmp; minictl compose cp ../in/. web:/copy
@@ -108,9 +108,9 @@ const EVERY_DAY: &str = r#"
     minictl compose exec web test ! -e /copy
     echo second >html/index.html; minictl up -d
     prints second minictl compose exec web cat /srv/index.html
-    prints 'nothing would change' minictl compose plan
-    minictl compose rollback; prints first minictl compose exec web cat /srv/index.html
-    prints 'rollback to 1' minictl compose history; code 2 minictl compose plan
+    prints 'nothing would change' minictl plan
+    minictl rollback; prints first minictl compose exec web cat /srv/index.html
+    prints 'rollback to 1' minictl deployments; code 2 minictl plan
     minictl down
     prints 'NAME' minictl service ls; [ -z "$(minictl service ls -q)" ]"#;
 
@@ -160,10 +160,10 @@ fn files_are_versioned_and_data_is_never_overwritten() {
         prints 'nothing to change' minictl stack up -c ../ci/compose.yaml shop
 
         echo second >html/index.html
-        code 2 minictl stack plan >../plan; grep -q 'update service shop_web' ../plan; refuses '' grep shop_db ../plan
+        code 2 minictl stack plan >../plan; grep -q 'update service shop/web' ../plan; refuses '' grep shop/db ../plan
         prints first on web cat /srv/index.html
         minictl stack up; prints second on web cat /srv/index.html
-        minictl stack rollback shop; prints first on web cat /srv/index.html
+        minictl rollback -p shop; prints first on web cat /srv/index.html
 
         echo mine >data/rows; refuses 'have changed ./data/rows' minictl stack up; rm data/rows
         sed 's|\./data|./other|g' compose.yaml >renamed.yaml
@@ -243,7 +243,7 @@ volumes: {{a: , b: }}"
         minictl volume move shop_a node2
         prints onetwo minictl compose run tool cat /a/f /b/f; are_on node2
         minictl down
-        eventually refuses 'has left volume shop_' minictl compose plan --local"#,
+        eventually refuses 'has left volume shop_' minictl plan --local"#,
     );
 }
 
@@ -268,8 +268,8 @@ services:
         prints "./one doesn't exist" with_stderr minictl stack up --profile one
         eventually prints shop_files.one minictl volume ls --cluster
         minictl stack up --profile two
-        echo bad >page; minictl stack up; minictl service approve shop_web
-        minictl compose rollback
+        echo bad >page; minictl stack up; minictl service approve shop/web
+        minictl rollback
         for index in 1 2; do prints good minictl compose exec --index $index web cat /page; done"#,
     );
 }
@@ -406,7 +406,7 @@ fn a_deploy_key_sends_files_and_may_be_allowed_to_run_commands() {
     );
     // The key could not deploy this, so it must not run commands with it either.
     cluster
-        .on("node1", "service update -d --cap-add SYS_ADMIN shop_web")
+        .on("node1", "service update -d --cap-add SYS_ADMIN shop/web")
         .ok();
     in_shop(
         &cluster,
@@ -432,13 +432,13 @@ fn a_command_that_has_lost_its_caller_runs_once_to_its_end() {
         minictl up -d
         minictl compose run db sh -c 'echo begun; until rm /data/go; do sleep 0.1; done 2>&-; echo once >>/data/done; exit 3' >../log &
         eventually grep begun ../log; kill -9 $!
-        prints shop_db-run- minictl compose ps -a
+        prints shop/db-run- minictl compose ps -a
         minictl compose exec db touch /data/go
         eventually prints exited minictl compose ps -a --format '{{.State}}'
         [ "$(minictl compose exec db cat /data/done)" = once ]
 
         # It doesn't keep its stack from being removed.
-        prints shop_web-run- minictl compose run -d web sleep 9999
+        prints shop/web-run- minictl compose run -d web sleep 9999
         minictl down
         [ -z "$(minictl service ls -q)" ]"#,
     );

@@ -43,7 +43,7 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
 }
 
 fn rows(cluster: &Cluster, stack: &str) -> String {
-    let list = format!("service exec {stack}_db ls /d/rows");
+    let list = format!("service exec {stack}/db ls /d/rows");
     cluster.on("node1", list).ok().lines().join(" ")
 }
 
@@ -59,7 +59,7 @@ fn a_nested_volume_is_backed_up_drilled_and_restored_elsewhere() {
     on_manager("doctor").code(1).has(left_out);
     deploy(&cluster, "s", "", "");
 
-    on_manager("service exec s_db touch /d/rows/1").ok();
+    on_manager("service exec s/db touch /d/rows/1").ok();
     on_manager("volume backup s_data").ok();
     on_manager("volume drill s_data").ok();
     on_manager("volume verify s_data").ok();
@@ -70,7 +70,7 @@ fn a_nested_volume_is_backed_up_drilled_and_restored_elsewhere() {
     );
     on_manager("volume files s_data").ok().has("/rows/1");
 
-    on_manager("service exec s_db touch /d/rows/2").ok();
+    on_manager("service exec s/db touch /d/rows/2").ok();
     on_manager("volume backup s_data").ok();
     let first = on_manager("volume backups --format {{.ID}} s_data")
         .ok()
@@ -91,7 +91,7 @@ fn a_nested_volume_is_backed_up_drilled_and_restored_elsewhere() {
     deploy(&cluster, "t", "", "");
     on_manager("volume restore --from s_data --at latest t_data").ok();
     assert_eq!(rows(&cluster, "t"), "1 2");
-    on_manager("service exec s_db touch /d/rows/3").ok();
+    on_manager("service exec s/db touch /d/rows/3").ok();
     on_manager("volume restore --from s_data t_data").ok();
     assert_eq!(rows(&cluster, "t"), "1 3");
     assert_eq!(rows(&cluster, "s"), "1 3");
@@ -125,14 +125,14 @@ fn a_backup_borrows_the_copy_of_replication_and_can_be_cancelled() {
     let before = copies();
 
     // It takes long to read this, although it needs no room.
-    on_manager("service exec s_db truncate -s 999G /d/holes").ok();
+    on_manager("service exec s/db truncate -s 999G /d/holes").ok();
     let backup = cluster.spawn("node1", "volume backup s_data");
     wait_for_locks(1);
     assert_eq!(copies(), before);
     on_manager("volume cancel s_data").ok();
     backup.wait().refused(1, &["it was cancelled"]);
     wait_for_locks(0);
-    on_manager("service exec s_db rm /d/holes").ok();
+    on_manager("service exec s/db rm /d/holes").ok();
     on_manager("volume backup s_data").ok();
 
     cluster.host().script("rm -r s_data").ok();

@@ -158,7 +158,7 @@ fn hooks_run_alike_in_a_project_and_in_a_stack() {
     let first_hook_fails = "
         export ADMIN=key
         code 1 env HOOK=false minictl up -d
-        refuses 'needs shop_web-pre-start-2' minictl compose restart web
+        refuses 'needs shop/web-pre-start-2' minictl compose restart web
         minictl up -d
         minictl compose pause; minictl compose scale web=1; on web true
         minictl down -v";

@@ -222,7 +222,7 @@ fn data_that_has_disappeared_is_not_replaced_by_an_empty_copy() {
     let on = |words: &str| cluster.on("node1", words);
     let text = "services: {db: {<<: *task, volumes: ['data:/a', '/srv/pg:/d']}}\nvolumes: {data: }";
     on_node2(&cluster, || drop(up(&cluster, 1, text).ok()));
-    on("service scale -q s_db=0").ok();
+    on("service scale -q s/db=0").ok();
     cluster.eventually("the volume is kept for its service", || {
         let needed = cluster.sh("node2", "test -e $MINI_DATA_ROOT/needed-volumes.json");
         (needed.code == 0).then_some(())
@@ -233,13 +233,13 @@ fn data_that_has_disappeared_is_not_replaced_by_an_empty_copy() {
         (cluster.on("node2", "volume rm --force s_data").code == 0).then_some(())
     });
     cluster.sh("node2", "rmdir /srv/pg").ok();
-    on("service scale -d s_db=1").ok();
+    on("service scale -d s/db=1").ok();
     for remedy in ["minictl volume create s_data", "mkdir -p /srv/pg"] {
         cluster.eventually(&format!("`why` suggests {remedy}"), || {
-            on("why s_db").stdout.contains(remedy).then_some(())
+            on("why s/db").stdout.contains(remedy).then_some(())
         });
-        assert_eq!(spread(&cluster, "s_db"), "");
+        assert_eq!(spread(&cluster, "s/db"), "");
         cluster.sh("node2", remedy).ok();
     }
-    wait_for_spread(&cluster, "s_db", "node2=1");
+    wait_for_spread(&cluster, "s/db", "node2=1");
 }

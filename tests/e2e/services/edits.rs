@@ -48,14 +48,14 @@ END
 fn a_stack_keeps_its_images_until_it_is_asked() {
     let Some(cluster) = cluster(1, 0) else { return };
     let script = r#"
-        newest() { minictl compose history --format '{{.Changes}}' | sed -n 1p; }
+        newest() { minictl deployments --format '{{.Changes}}' | sed -n 1p; }
         release 1; minictl up -d; db=$(minictl compose ps -q db)
 
         release 2; minictl compose -p neighbour pull --policy always
-        prints 'nothing would change' minictl compose plan
+        prints 'nothing would change' minictl plan
         WEB=2; minictl up -d; [ "$(newest)" = 'web: env' ]
         WEB=3 DB=2; minictl up -d web; has web WEB=3; prints "$db" minictl compose ps -q db
-        minictl compose rollback; has web WEB=2; prints "$db" minictl compose ps -q db
+        minictl rollback; has web WEB=2; prints "$db" minictl compose ps -q db
         minictl up -d; has db DB=2; has db RELEASE=1
         minictl compose scale db=2; has db RELEASE=1 --index 2
         minictl compose restart db; prints RELEASE=1 minictl compose run --rm -T db env </dev/null
@@ -63,7 +63,7 @@ fn a_stack_keeps_its_images_until_it_is_asked() {
 
         minictl compose pull --policy always; minictl up -d web; has db RELEASE=1
         minictl up -d; has db RELEASE=2; [ "$(newest)" = 'db: image' ]
-        minictl compose rollback; WEB=4; minictl up -d; has db RELEASE=1
+        minictl rollback; WEB=4; minictl up -d; has db RELEASE=1
         minictl up -d --pull always; has db RELEASE=2
 
         release 3; minictl compose -p neighbour pull --policy always
@@ -83,7 +83,7 @@ fn a_project_keeps_its_images_also_when_it_becomes_a_stack() {
         release 1; minictl up -d --local; db=$(minictl compose ps -q db)
 
         release 2; minictl compose -p neighbour pull --policy always
-        prints 'nothing would change' minictl compose plan
+        prints 'nothing would change' minictl plan
         WEB=2 DB=2; minictl up -d web; has web WEB=2; prints "$db" minictl compose ps -q db
         minictl up -d; has db DB=2; has db RELEASE=1
         minictl compose scale db=2; has db RELEASE=1 --index 2
@@ -148,7 +148,7 @@ fn a_large_adopted_folder_never_starts_empty() {
         mkdir html; echo 1 >html/page; head -c 33M /dev/zero >html/large; web ./html:/html
         minictl up -d --local; prints 'too large' with_stderr minictl compose adopt --apply
         prints 'nothing to change' minictl up -d
-        minictl service scale -d shop_web=2; eventually prints 'would start empty' minictl service ps --no-trunc shop_web
+        minictl service scale -d shop/web=2; eventually prints 'would start empty' minictl service ps --no-trunc shop/web
         minictl up -d --force-recreate --scale web=2; prints '1 1' all /html/page"#,
     );
 }

@@ -130,7 +130,7 @@ fn a_project_has_one_name_for_each_service() {
         mkdir ../blog; cp compose.yaml ../blog
         (cd ../blog; refuses 'not deployed yet' minictl why web; refuses 'has no container' minictl stop web)
 
-        for verb in 'maintenance on' 'compose history' 'compose rollback'; do refuses 'only for a stack' minictl $verb; done
+        for verb in 'maintenance on' 'deployments' 'rollback'; do refuses 'only for a stack' minictl $verb; done
 
         minictl run -d --name db --init $IMAGE sleep 999; prints 0 minictl exec db id -u
         code 1 sh -c 'minictl exec db id -u | grep 1000'
@@ -148,7 +148,7 @@ fn a_stack_has_one_name_for_each_service_from_a_laptop() {
     let manager = address("node1");
     let lab = SshLab::start(&cluster, "node3", &[("node1", &manager)]);
 
-    let requests = "eventually prints shop_web minictl requests shop.test --format '{{.Service}}'";
+    let requests = "eventually prints shop/web minictl requests shop.test --format '{{.Service}}'";
     let maintenance_until_down = r#"
         minictl maintenance on; prints 'in maintenance' sh -c 'minictl doctor || true'
         eventually prints 'maintenance shop.test' sh -c 'minictl ui || true'
@@ -232,7 +232,7 @@ fn a_context_reaches_a_stack_but_no_container_through_another_manager() {
     on_laptop(
         r#"
         eventually prints Leader minictl node ls
-        prints 'goes to the manager root@node' sh -c 'minictl compose history 2>&1'
+        prints 'goes to the manager root@node' sh -c 'minictl deployments 2>&1'
         refuses 'is not a stack' minictl up -d -p blog
         refuses 'another manager' minictl stop other"#,
     );

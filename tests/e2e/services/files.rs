@@ -68,7 +68,7 @@ fn tasks_get_their_secrets_configs_and_variables() {
     for words in [
         "secret inspect password",
         "service inspect app",
-        "task inspect app.1",
+        "inspect --type task app.1",
     ] {
         let told = on(words).ok();
         assert!(!told.stdout.contains("hunter-of-secrets"), "{told}");

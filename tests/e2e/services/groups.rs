@@ -134,7 +134,7 @@ without_retries.connect(('m2', 7001))"
 
         minictl volume snapshot --name earlier data-1
         prints 'is a member of a group' with_stderr minictl volume restore data-1 earlier
-        prints 'some seconds apart' with_stderr minictl compose rollback --with-data --yes
+        prints 'some seconds apart' with_stderr minictl rollback --with-data --yes
     "#;
     with_peers(&cluster, script);
 }

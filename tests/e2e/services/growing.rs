@@ -68,7 +68,7 @@ fn a_project_that_was_deployed_over_ssh_keeps_its_data_its_image_and_its_snapsho
 
         eventually prints 'belongs to project shop' minictl volume ls
         minictl compose adopt >../plan; prints shop-db-1 minictl compose ps
-        for words in 'volume shop_named stays' '/own of shop_db' 'shop-db:latest is pushed'; do
+        for words in 'volume shop_named stays' '/own of shop/db' 'shop-db:latest is pushed'; do
             grep -F "$words" ../plan
         done
 
@@ -110,14 +110,14 @@ fn a_stack_that_fails_gives_back_what_it_has_written() {
         prints $first minictl compose ps -q; [ $(policy) = always ]
         prints 'project stack project stack project stack cache=2 page' rows
         [ -z "$(minictl service ls -q)" ]; refuses '' minictl volume inspect shop_files.data
-        prints 'nothing would change' minictl compose plan
+        prints 'nothing would change' minictl plan
 
         on rm /named/broken
         prints './data is no longer used' minictl compose adopt --apply
         prints 'project stack project stack project stack cache=2 page' rows
         prints 'nothing to change' minictl up -d
         rm -r data; prints 'nothing to change' minictl up -d
-        for name in '' db; do refuses 'service shop_db: 1/1' minictl why $name; done
+        for name in '' db; do refuses 'service shop/db: 1/1' minictl why $name; done
 
         prints './data stays in volume shop_files.data' with_stderr minictl down -v
         refuses 'a project would not see it' minictl up -d --local
@@ -136,10 +136,10 @@ fn a_move_that_was_killed_is_undone_or_completed() {
         interrupt() {{
             on touch /named/slow
             minictl compose adopt --apply &
-            eventually minictl service exec shop_db true
+            eventually minictl service exec shop/db true
             refuses 'another command' minictl compose adopt --apply
             kill -9 $!
-            minictl service exec shop_db sh -c "echo $1 >>/data/rows"
+            minictl service exec shop/db sh -c "echo $1 >>/data/rows"
         }}
         interrupt first
         for verb in 'up -d' down restart adopt; do refuses 'is becoming a stack' minictl compose $verb; done
@@ -149,7 +149,7 @@ fn a_move_that_was_killed_is_undone_or_completed() {
         prints 'project first project cache=2' rows; refuses 'nothing to undo' minictl compose adopt --undo
 
         interrupt second
-        minictl service exec shop_db rm /named/slow
+        minictl service exec shop/db rm /named/slow
         minictl compose adopt --apply
         prints 'project first second project cache=2' rows; prints cluster.local/shop-db minictl ps -a; [ $(minictl ps -aq | wc -l) = 1 ]"#
     );
@@ -185,7 +185,7 @@ volumes: {{cache: }}"
         prints seedseed cat ../seeds
 
         minictl up -d --profile tools; VERSION=2 minictl up -d; VERSION=3 minictl up -d --profile tools
-        minictl compose rollback
+        minictl rollback
         prints VERSION=2 minictl compose exec db env; prints VERSION=1 minictl compose exec tool env
         prints 'shop_cache on node1  Removed' with_stderr minictl down -v"#;
     in_shop(&cluster, "node1", script);

@@ -130,7 +130,7 @@ fn explain_three_incidents(operator: &Shell<'_>, other: &Shell<'_>) {
         ),
         (
             "--status 500 -n 1 --format '{{.Task}}, {{.Version}}, {{.Client}}'",
-            "shop_web.1, deployment 1, 127.0.0.1",
+            "shop/web.1, deployment 1, 127.0.0.1",
         ),
         ("private.test --format '{{.Client}}'", "-\n-"),
         ("shop.test --slower-than 1h --format json", ""),
@@ -197,7 +197,7 @@ fn three_incidents_are_explained_in_a_cluster() {
     manager
         .run("curl -sf 127.0.0.1:9323/metrics >metrics; promtool check metrics <metrics; cat metrics")
         .ok()
-        .has("mini_site_errors_total{service=\"shop_web\",site=\"shop.test:8080\"} 5\n")
+        .has("mini_site_errors_total{service=\"shop/web\",site=\"shop.test:8080\"} 5\n")
         .has("mini_host_memory_bytes ");
     manager
         .run("curl -sf 127.0.0.1:9323/targets")
@@ -206,7 +206,7 @@ fn three_incidents_are_explained_in_a_cluster() {
 
     // A deploy key sees its own stack, and nothing else.
     manager.run("echo \"services: {idle: {image: '$IMAGE', deploy: {replicas: 0}}}\" | minictl stack up -c - blog").ok();
-    for (stack, expected) in [("shop", "shop_cache\nshop_web"), ("blog", "")] {
+    for (stack, expected) in [("shop", "shop/cache\nshop/web"), ("blog", "")] {
         manager
             .run(&format!(
                 "export MINI_KEY=$(minictl key create --stack {stack} --read-only {stack}); unset MINI_HOST

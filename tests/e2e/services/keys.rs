@@ -72,27 +72,27 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
             &format!("cd {folder}; V=2 PRIVILEGED=true minictl stack up -d"),
         )
         .ok();
-    ci("minictl stack rollback --to 1 shop").ok();
-    ci("minictl stack history --format {{.By}} shop").prints("key ci\nroot@node2\nkey ci");
+    ci("minictl rollback --to 1 shop").ok();
+    ci("minictl deployments --format {{.By}} shop").prints("key ci\nroot@node2\nkey ci");
     cluster.eventually("an event names the key", || {
         events.stdout().find("stack update shop by key ci")
     });
     events.kill9();
     ci("minictl stack plan").ok();
-    ci("minictl service inspect shop_web")
+    ci("minictl service inspect shop/web")
         .ok()
         .has("shop_password-v1");
-    ci("minictl service logs shop_web").ok().has("version 1");
-    ci("minictl service ls --format {{.Name}}").prints("shop_web");
+    ci("minictl service logs shop/web").ok().has("version 1");
+    ci("minictl service ls --format {{.Name}}").prints("shop/web");
     let task = cluster.on("node1", "service ps -q other").ok().text();
     for (line, reason) in [
         ("PRIVILEGED=true minictl stack up", "option=privileged"),
         ("REPLICAS=201 minictl stack up", "--quota tasks=201"),
         (
-            "minictl stack rollback --with-data --yes shop",
+            "minictl rollback --with-data --yes shop",
             "can't return data",
         ),
-        ("minictl stack rollback --to 2 shop", "option=privileged"),
+        ("minictl rollback --to 2 shop", "option=privileged"),
         ("minictl stack up blog", "only for stack `shop`"),
         (
             "env -u MINI_HOST -u MINI_KEY minictl build -qt cluster.local/blog-web . && minictl push cluster.local/blog-web",
@@ -128,7 +128,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
         &format!("{nobody} stack ps shop 3<{}", program("minictl")),
     )
     .ok()
-    .has("shop_web.1");
+    .has("shop/web.1");
     // Its plan is the same for the right password as for a wrong one.
     let guess = format!(
         "services: {{web: {{image: nginx, secrets: [password]}}}}\n{}",
@@ -145,7 +145,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     };
     assert_eq!(plan("1"), plan("wrong"));
     assert!(!plan("1").contains("secrets:"));
-    with(&reader, "minictl stack rollback shop").refused(1, &["read-only"]);
+    with(&reader, "minictl rollback -p shop").refused(1, &["read-only"]);
     with(&reader, "minictl push cluster.local/blog-web").refused(1, &["read-only"]);
     cluster.eventually("a key expires", || {
         with(&brief, "minictl stack ls").stderr.find("has expired")

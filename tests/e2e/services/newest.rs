@@ -10,7 +10,7 @@ testkit::module_settings!(tier = ci);
 /// The first copy is made at once, and no other during a test.
 const RARE_COPIES: &str = "x-replicate: {every: 30m, failover: {max-age: 1h}}";
 
-/// A cluster with two workers, and the service `s_db`. Its volume has a row that the copy lacks.
+/// A cluster with two workers, and the service `s/db`. Its volume has a row that the copy lacks.
 struct Shop {
     cluster: Cluster,
     /// The node of the volume.
@@ -29,7 +29,7 @@ impl Shop {
         let file = database_file(&cluster, "db", RARE_COPIES);
         cluster.on("node1", format!("stack up -c {file} s")).ok();
         let (home, holder) = wait_for_copy(&cluster, "s_data");
-        cluster.on("node1", "service exec s_db touch /d/row").ok();
+        cluster.on("node1", "service exec s/db touch /d/row").ok();
         Some(Shop {
             cluster,
             home,
@@ -43,10 +43,10 @@ impl Shop {
         wait_for_volume(&self.cluster, "s_data", |row| row["Node"] == node);
         self.cluster
             .eventually(&format!("the task runs on {node}"), || {
-                running(&self.cluster, "s_db")
+                running(&self.cluster, "s/db")
                     .iter()
                     .find(|task| task.node == node)?;
-                let listed = self.cluster.on("node1", "service exec s_db ls /d");
+                let listed = self.cluster.on("node1", "service exec s/db ls /d");
                 (listed.code == 0).then(|| listed.text())
             })
     }
@@ -90,7 +90,7 @@ fn a_node_hands_its_volumes_over_before_it_leaves_or_is_removed() {
     shop.join(home);
     wait_for_copy(cluster, "s_data");
     cluster
-        .on("node1", "service exec s_db touch /d/second")
+        .on("node1", "service exec s/db touch /d/second")
         .ok();
     cluster
         .on("node1", format!("node rm --force {holder}"))
@@ -135,13 +135,13 @@ fn restored_managers_find_a_volume_that_has_moved_since_their_backup() {
         .on("node1", format!("volume move s_data {holder}"))
         .ok();
     cluster
-        .on("node1", "service exec s_db touch /d/second")
+        .on("node1", "service exec s/db touch /d/second")
         .ok();
 
     cluster.on("node1", "cluster leave --force").ok();
     cluster.on("node1", ["cluster", "restore", &backup]).ok();
     assert_eq!(shop.files_on(holder), "row\nsecond");
-    cluster.on("node1", "service scale s_db=0").ok();
+    cluster.on("node1", "service scale s/db=0").ok();
     cluster.on(holder, "container prune -f").ok();
     cluster.on(holder, "volume prune -af").ok();
     cluster.on(holder, "volume ls -q").ok().prints("s_data");
@@ -170,7 +170,7 @@ fn data_leaves_a_full_disk_and_a_read_only_one() {
 
     // With `failover`, no command is needed.
     cluster
-        .on("node1", "service exec s_db touch /d/second")
+        .on("node1", "service exec s/db touch /d/second")
         .ok();
     cluster.sh(holder, "mount -o remount,bind,ro $MINI_DATA_ROOT/volumes || mount --bind -o ro $MINI_DATA_ROOT/volumes $MINI_DATA_ROOT/volumes").ok();
     assert_eq!(shop.files_on(home), "row\nsecond");

@@ -8,7 +8,7 @@ use crate::services::kit::{cluster, running, wait_for_copy, wait_for_volume};
 
 const REPLICATED: &str = "x-replicate: {every: 1s}";
 
-/// A manager and two workers with the service `s_db`, whose volume has the file `1`.
+/// A manager and two workers with the service `s/db`, whose volume has the file `1`.
 struct Shop {
     cluster: Cluster,
 }
@@ -58,7 +58,7 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
     /// Lets the task create a file. It can't be entered while it is frozen for a copy.
     #[track_caller]
     fn write(&self, name: &str) {
-        let touch = format!("service exec s_db touch /d/{name}");
+        let touch = format!("service exec s/db touch /d/{name}");
         self.cluster.eventually("the task has written", || {
             (self.cluster.on("node1", &*touch).code == 0).then_some(())
         });
@@ -86,7 +86,7 @@ secrets: {{keys: {{content: RESTIC_PASSWORD=word}}}}
     #[track_caller]
     fn served(&self) -> String {
         self.cluster.eventually("the task runs", || {
-            let listed = self.cluster.on("node1", "service exec s_db ls /d");
+            let listed = self.cluster.on("node1", "service exec s/db ls /d");
             (listed.code == 0).then(|| listed.lines().join(" "))
         })
     }
@@ -198,7 +198,7 @@ fn a_worker_with_an_old_disk_overwrites_no_copy_and_starts_no_task() {
         .on("node1", "volume move s_data node3")
         .refused(1, &[cause]);
     shop.cluster.eventually("why names the cause", || {
-        let said = shop.cluster.on("node1", "why s_db").stdout;
+        let said = shop.cluster.on("node1", "why s/db").stdout;
         said.contains(cause).then_some(())
     });
     assert_eq!(shop.files("node3", "_replica-*"), "1 2");
@@ -305,7 +305,7 @@ fn an_excluded_worker_gets_no_volume_by_reporting_it() {
     shop.run("volume backup s_data");
     shop.run("volume restore --at latest s_data");
     assert_eq!(shop.served(), "1 2");
-    assert_eq!(running(&shop.cluster, "s_db")[0].node, "node3");
+    assert_eq!(running(&shop.cluster, "s/db")[0].node, "node3");
 }
 
 #[test]

@@ -23,20 +23,20 @@ fn a_renamed_service_and_a_second_stack_are_refused() {
     };
     deploy(&cluster, "shop", "db", "name: rows").ok();
     cluster
-        .on("node1", "service exec shop_db touch /d/first")
+        .on("node1", "service exec shop/db touch /d/first")
         .ok();
 
-    deploy(&cluster, "shop", "database", "name: rows").refused(1, &["shop_db", "--prune"]);
+    deploy(&cluster, "shop", "database", "name: rows").refused(1, &["shop/db", "--prune"]);
     deploy(&cluster, "preview", "db", "name: rows")
-        .refused(1, &["shop_db of stack shop", "external: true"]);
+        .refused(1, &["shop/db of stack shop", "external: true"]);
     create(&cluster, "job", "--mount source=rows,target=/d", &SLEEP)
-        .refused(1, &["shop_db of stack shop"]);
+        .refused(1, &["shop/db of stack shop"]);
     assert_eq!(processes(&cluster, "node2").len(), 1);
 
     deploy(&cluster, "--prune shop", "database", "name: rows").ok();
     deploy(&cluster, "preview", "db", "name: rows, external: true").ok();
     cluster
-        .on("node1", "service exec preview_db ls /d")
+        .on("node1", "service exec preview/db ls /d")
         .ok()
         .prints("first");
     cluster
@@ -73,7 +73,7 @@ volumes: {{data: }}"
     compose("stop").ok();
     deploy(&cluster, "notes", "db", "").refused(1, &["`notes` is a project on node2"]);
     deploy(&cluster, "other", "db", volume).ok();
-    let other = &["other_db of stack other"];
+    let other = &["other/db of stack other"];
     compose("run --rm web true").refused(1, other);
     compose("start db").refused(1, other);
     cluster.on("node2", "start notes-db-1").refused(1, other);
@@ -141,22 +141,22 @@ fn protection_ends_only_with_a_warning() {
     ];
     deploy(&cluster, "shop", "db", "").ok();
     deploy(&cluster, "shop", "db", &all).ok();
-    on_manager("stack rollback shop").refused(0, both);
+    on_manager("rollback shop").refused(0, both);
     deploy(&cluster, "shop", "db", &all).ok();
-    on_manager("service rollback shop_db").refused(0, both);
+    on_manager("service rollback shop/db").refused(0, both);
     deploy(&cluster, "shop", "db", &all).ok();
     deploy(&cluster, "shop", "db", "x-replicate: {every: 1s}")
         .refused(0, &["no longer fails over", "no longer backed up"]);
 
     // A second volume with its name would keep the copy from taking over.
-    on_manager("service scale shop_db=2").refused(1, &["each replica would get its own"]);
+    on_manager("service scale shop/db=2").refused(1, &["each replica would get its own"]);
     let (_, holder) = wait_for_copy(&cluster, "shop_data");
     cluster.on(&holder, "volume create shop_data").ok();
     let advice = format!("volume rm --node {holder} shop_data");
     cluster.eventually("doctor names the other volume", || {
         on_manager("doctor").stdout.contains(&advice).then_some(())
     });
-    on_manager("service exec shop_db touch /d/later").ok();
+    on_manager("service exec shop/db touch /d/later").ok();
     cluster.eventually("the copy is still updated", || {
         let copied = cluster.sh(&holder, "ls $MINI_DATA_ROOT/volumes/_replica-*/_data/later");
         (copied.code == 0).then_some(())

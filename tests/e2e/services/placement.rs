@@ -190,5 +190,5 @@ fn invalid_services_are_refused_with_a_reason() {
     on("service rollback taken").refused(1, &["has no previous configuration"]);
     on("service exec absent true").refused(1, &["no such service or task: absent"]);
     on("service logs absent").refused(1, &["no such service: absent"]);
-    on("task inspect absent").refused(1, &["no such task: absent"]);
+    on("inspect --type task absent").refused(1, &["no such task: absent"]);
 }

@@ -205,11 +205,11 @@ volumes: {{data: {{x-backup: {{BACKUP, without: [/cache]}}}}, cache: , kept: {{x
                 .stdout;
             listed
                 .lines()
-                .any(|line| line.contains("d-rows") && line.ends_with("s_db.1"))
+                .any(|line| line.contains("d-rows") && line.ends_with("s/db.1"))
                 .then_some(())
         });
     servers
-        .on("node1", "service exec s_db touch /d/rows/1 /cache/1")
+        .on("node1", "service exec s/db touch /d/rows/1 /cache/1")
         .ok();
     servers
         .on("node1", "service exec s_mixed touch /kept/1 /lost/1")
@@ -250,7 +250,7 @@ volumes: {{data: {{x-backup: {{BACKUP, without: [/cache]}}}}, cache: , kept: {{x
             ],
         );
     servers
-        .on("node2", "service exec s_db find /d/rows /cache -type f")
+        .on("node2", "service exec s/db find /d/rows /cache -type f")
         .ok()
         .prints("/d/rows/1");
     servers
@@ -309,7 +309,7 @@ fn volumes_get_their_last_backups_whatever_the_backup_of_the_cluster_knew_of_the
     let plain = file(&idle("'v:/d'"));
     let write = |stack: &str, name: &str| {
         servers
-            .on("node1", &format!("service exec {stack}_db touch /d/{name}"))
+            .on("node1", &format!("service exec {stack}/db touch /d/{name}"))
             .ok();
     };
     servers.on("node1", "cluster init").ok();
@@ -328,7 +328,7 @@ fn volumes_get_their_last_backups_whatever_the_backup_of_the_cluster_knew_of_the
     servers
         .on("node1", "node update --availability active node1")
         .ok();
-    wait_for_spread(&servers.cluster, "late_db", "node1=1");
+    wait_for_spread(&servers.cluster, "late/db", "node1=1");
     write("late", "1");
     servers.back_up("late_v");
     // Another volume with the same name takes over from this one.
@@ -363,7 +363,7 @@ fn volumes_get_their_last_backups_whatever_the_backup_of_the_cluster_knew_of_the
         .ok();
     for (stack, files) in [("late", "1"), ("replaced", "2"), ("removed", "1")] {
         servers
-            .on("node2", &format!("service exec {stack}_db ls /d"))
+            .on("node2", &format!("service exec {stack}/db ls /d"))
             .ok()
             .prints(files);
     }
@@ -410,7 +410,7 @@ fn a_bind_mount_is_restored_in_place_and_on_a_new_server() {
     host.script("rm -r files").ok();
     servers.on("node2", "cluster restore REPO").ok();
     servers
-        .on("node2", "service exec s_db ls /d")
+        .on("node2", "service exec s/db ls /d")
         .ok()
         .prints("1");
 }
@@ -461,7 +461,7 @@ volumes: {{data: {{x-backup: {{BACKUP}}}}}}",
         let script = "exec 3<>/dev/tcp/127.0.0.1/6379; echo INCR visits >&3; head -n 1 <&3";
         let done = servers
             .cluster
-            .on(node, ["service", "exec", "s_db", "bash", "-c", script]);
+            .on(node, ["service", "exec", "s/db", "bash", "-c", script]);
         done.ok().text()
     };
     assert_eq!(increment("node1"), ":1");

@@ -108,7 +108,7 @@ fn an_unhealthy_task_is_replaced() {
     });
     assert_ne!(second.id, first);
     // A task name refers to the running task.
-    let named = on("task inspect -f '{{.ID}}' web.1").ok().text();
+    let named = on("inspect --type task -f '{{.ID}}' web.1").ok().text();
     assert_eq!(named, second.id);
     // An update whose tasks never become healthy replaces no task.
     create(

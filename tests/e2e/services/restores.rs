@@ -35,7 +35,7 @@ fn a_migration_runs_again_if_the_restored_data_lacks_it() {
     };
     let assert_migrated_once = |node: &str, stack: &str| {
         servers
-            .on(node, &format!("service exec {stack}_db cat /d/2"))
+            .on(node, &format!("service exec {stack}/db cat /d/2"))
             .ok()
             .prints("run");
     };
@@ -96,21 +96,21 @@ fn a_cluster_comes_back_from_a_copy_of_its_backups_by_its_own_advice() {
         .on("node2", "volume restore REPO --at latest s_data")
         .refused(1, &["set `repo`"]);
     servers
-        .on("node2", "service move --without-data s_db node2")
+        .on("node2", "service move --without-data s/db node2")
         .refused(1, &["--only s_data"]);
     let up = format!("stack up -c {} s", host.path("compose.yml").display());
     servers.on("node2", &up).ok();
     servers
-        .on("node2", "service exec s_db cat /d/1")
+        .on("node2", "service exec s/db cat /d/1")
         .ok()
         .prints("run");
 
     servers.join("node3", "node2");
     servers
-        .on("node2", "service move --without-data s_db node3")
-        .refused(0, &["job s_migrate runs again"]);
+        .on("node2", "service move --without-data s/db node3")
+        .refused(0, &["job s/migrate runs again"]);
     servers
-        .on("node2", "service exec s_db cat /d/1")
+        .on("node2", "service exec s/db cat /d/1")
         .ok()
         .prints("run");
 }
@@ -136,7 +136,7 @@ fn a_restore_names_the_backup_that_has_failed_its_drill_and_the_folder_that_is_m
         let write = format!("echo {row} >/d/row");
         servers
             .cluster
-            .on("node1", ["service", "exec", "s_db", "sh", "-c", &write])
+            .on("node1", ["service", "exec", "s/db", "sh", "-c", &write])
             .ok();
         servers.back_up("s_data");
         servers.on("node1", "volume drill s_data")
@@ -175,7 +175,7 @@ fn a_restore_names_the_backup_that_has_failed_its_drill_and_the_folder_that_is_m
         .on("node2", &format!("volume restore{arguments}"))
         .ok();
     servers
-        .on("node2", "service exec s_db cat /d/row")
+        .on("node2", "service exec s/db cat /d/row")
         .ok()
         .prints("good");
     assert!(!servers.on("node2", "doctor").stdout.contains("may be bad"));
@@ -198,7 +198,7 @@ fn the_newer_rows_of_an_old_worker_are_offered_to_the_restored_cluster() {
     );
     servers.back_up("s_data");
     servers.on("node1", "cluster backup REPO").ok();
-    servers.on("node1", "service exec s_db touch /d/newer").ok();
+    servers.on("node1", "service exec s/db touch /d/newer").ok();
     servers.cluster.lab("kill", "node1").ok();
 
     servers

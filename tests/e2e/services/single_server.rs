@@ -29,10 +29,10 @@ fn up_deploys_an_image_that_only_this_host_has_and_each_new_version_of_it() {
         build 1; minictl up -d --monitor 0s; [ $(version) = 1 ]
         prints 'nothing to change' minictl up -d
 
-        build 2; minictl compose plan || true; [ $(version) = 1 ]
+        build 2; minictl plan || true; [ $(version) = 1 ]
         minictl up -d --monitor 0s --pull always; [ $(version) = 2 ]
 
-                        minictl compose rollback; [ $(version) = 1 ]
+                        minictl rollback; [ $(version) = 1 ]
         build 2b; minictl up -d --monitor 0s; [ $(version) = 2b ]
 
 
@@ -163,7 +163,7 @@ fn folders_are_mounted_themselves_until_they_become_volumes() {
 
         VERSION=2 minictl up -d; minictl volume move shop_files.data; minictl volume move shop_files.db.conf
         on db 'echo later >>/data/rows; echo cache=3 >>/etc/db.conf'; [ "$(cat data/rows db.conf | xargs)" = 'row cache=2' ]
-        minictl compose rollback; prints later on db 'cat /data/rows'
+        minictl rollback; prints later on db 'cat /data/rows'
         minictl down; prints 'no longer used' with_stderr minictl up -d
         [ "$(on db 'cat /data/rows /etc/db.conf' | xargs)" = 'row later cache=2 cache=3' ]"#;
     with_folders(&cluster, &format!("manager={}{script}", address("node1")));
@@ -208,7 +208,7 @@ fn a_folder_keeps_its_tasks_when_the_cluster_grows() {
         said=$(code 1 with_stderr minictl node drain node1)
         [[ $said == *'minictl volume move shop_files.d'* && $said == *'html as it was at the last deployment'* ]]
         [ "$(node_of db) $(node_of web)" = 'node1 node2' ]; prints second on web 'cat /html/page'
-        [[ $(minictl why shop_db || true) == *'minictl volume move shop_files.d'* ]]
+        [[ $(minictl why shop/db || true) == *'minictl volume move shop_files.d'* ]]
 
         minictl volume move shop_files.data; [ $(node_of db) = node2 ]
         on db 'echo later >>/data/rows'; [ $(cat data/rows) = row ]

@@ -68,7 +68,7 @@ fn stopped_services_come_back_in_their_containers() {
         minictl compose stop; are 'db exited web exited'
         prints 'Exited (3)' minictl compose ps -a web
         prints 'web is stopped' with_stderr minictl compose ps
-        refuses 'note: it is stopped' minictl why shop_web
+        refuses 'note: it is stopped' minictl why shop/web
         [[ $(minictl doctor || :) != *shop_* ]]
         refuses stopped minictl compose exec web true
         code 3 minictl compose wait web

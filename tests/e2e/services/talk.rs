@@ -290,7 +290,8 @@ fn history_and_events_show_old_tasks() {
         "{table}"
     );
     let code =
-        on("task inspect -f '{{.Status.ContainerStatus.ExitCode}} {{.NodeName}}' web.1").ok();
+        on("inspect --type task -f '{{.Status.ContainerStatus.ExitCode}} {{.NodeName}}' web.1")
+            .ok();
     assert_eq!(code.text(), "6 node1");
     // Logs of old tasks are still available.
     let logs = on("service logs web").ok();

@@ -22,11 +22,11 @@ fn a_move_and_a_drain_lose_no_commit() {
     let first = lab.home();
     let second = lab.others().remove(0);
     lab.minictl("volume move s_data node1")
-        .refused(1, &["node1 can't run s_db.1"]);
+        .refused(1, &["node1 can't run s/db.1"]);
     lab.minictl("volume failover s_data")
         .refused(1, &["is not down"]);
     lab.minictl(&format!("volume rm --node {first} s_data"))
-        .refused(1, &["s_db.1 uses it"]);
+        .refused(1, &["s/db.1 uses it"]);
 
     let moves = ["s_data", "s_other"].map(|name| {
         lab.cluster
@@ -51,7 +51,7 @@ fn a_move_and_a_drain_lose_no_commit() {
     }
     drain.wait().ok();
     lab.check(false);
-    lab.minictl("service scale s_db=0").ok();
+    lab.minictl("service scale s/db=0").ok();
     lab.cluster.on(&first, "container prune -f").ok();
     lab.cluster.on(&first, "volume prune -af").ok();
     lab.cluster
@@ -82,7 +82,7 @@ fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
     let drain = format!("node drain {first}");
     let disk = lab.volumes_of(&second).display().to_string();
 
-    lab.minictl("service exec s_db dd if=/dev/urandom of=/other/large bs=1M count=20")
+    lab.minictl("service exec s/db dd if=/dev/urandom of=/other/large bs=1M count=20")
         .ok();
     lab.cluster
         .sh(&second, &format!("mount -t tmpfs -o size=10m tmpfs {disk}"))
@@ -94,7 +94,7 @@ fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
         .has(&format!("volume s_data stays on {first}"));
     lab.cluster.sh(&second, &format!("umount -l {disk}")).ok();
 
-    lab.minictl(&format!("service exec s_db touch /other/not-{second}"))
+    lab.minictl(&format!("service exec s/db touch /other/not-{second}"))
         .ok();
     lab.minictl(&drain)
         .refused(1, &["does not start", "moving back"]);
@@ -102,7 +102,7 @@ fn a_drain_that_fails_leaves_the_task_running_on_its_data() {
     assert_eq!(lab.home(), first);
     assert_no_volumes(&lab, &second);
 
-    lab.minictl(&format!("service exec s_db rm /other/not-{second}"))
+    lab.minictl(&format!("service exec s/db rm /other/not-{second}"))
         .ok();
     lab.minictl(&drain).ok();
     lab.check(false);
@@ -177,7 +177,7 @@ fn a_manual_failover_shows_the_age_of_the_copy() {
         return;
     };
     lab.deploy("mariadb", "x-replicate: {every: 1s}", "");
-    lab.minictl("service exec s_db touch /other/file").ok();
+    lab.minictl("service exec s/db touch /other/file").ok();
     let lost = lab.home();
     let others = lab.others();
     let copied = format!(
@@ -192,12 +192,12 @@ fn a_manual_failover_shows_the_age_of_the_copy() {
     lab.wait_for("the node is down", |row| {
         row["Status"] == "its node is down"
     });
-    lab.minictl("why s_db")
+    lab.minictl("why s/db")
         .has("minictl volume failover s_data");
     lab.minictl("volume failover s_data")
         .refused(0, &["still runs there"])
         .has("old: changes after");
-    lab.minictl("service exec s_db ls /other")
+    lab.minictl("service exec s/db ls /other")
         .ok()
         .prints("file");
 }
@@ -250,7 +250,7 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
     old.wait_for("no backup runs", |row| row["Status"] == "in use");
 
     // The server fails after 6 MB.
-    old.minictl("service exec s_db dd if=/dev/urandom of=/data/large bs=1M count=12")
+    old.minictl("service exec s/db dd if=/dev/urandom of=/data/large bs=1M count=12")
         .ok();
     let rule = "tcp dport 8333 quota over 6 mbytes reject with tcp reset";
     old.cluster
@@ -263,13 +263,13 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
         .ok();
     old.minictl("volume backup s_data")
         .refused(1, &["backups/s_data"]);
-    for view in ["doctor", "why s_db", "ui"] {
+    for view in ["doctor", "why s/db", "ui"] {
         old.minictl(view).has("its backup has failed");
     }
     old.cluster.sh("node1", "nft delete table ip s3").ok();
     let rows = old.entries().last().unwrap().row;
     old.minictl("volume backup s_data").ok();
-    old.minictl("why s_db").has("no problem");
+    old.minictl("why s/db").has("no problem");
     let restic = "restic --no-cache -r s3:http://10.66.0.11:8333/backups/s_data";
     old.cluster
         .sh(
@@ -304,7 +304,7 @@ fn a_new_cluster_restores_from_s3_with_the_compose_file_and_the_password() {
             .row
             >= rows
     );
-    new.minictl("service exec s_db test -s /data/large").ok();
+    new.minictl("service exec s/db test -s /data/large").ok();
     new.minictl("volume backup s_data")
         .refused(1, &["--take-over"]);
     new.minictl("volume backup --take-over s_data").ok();
@@ -327,7 +327,7 @@ fn a_backup_that_cannot_work_is_reported_before_it_is_due() {
     std::fs::create_dir(directory).unwrap();
 
     let home = lab.home();
-    lab.minictl("service scale s_db=2").ok();
+    lab.minictl("service scale s/db=2").ok();
     lab.wait_for("the second volume is reported", |_| {
         lab.minictl("volume ls")
             .stderr

@@ -10,7 +10,7 @@ use crate::stacks::server::Server;
 const RESTIC: &str = "env RESTIC_PASSWORD=word restic --no-cache -r backups/p_v";
 
 /// Writes 2 MB to `p_v`, and backs that up.
-const FILL: &str = "minictl service exec p_db dd if=/dev/urandom of=/d/rows bs=1M count=2; minictl volume backup p_v";
+const FILL: &str = "minictl service exec p/db dd if=/dev/urandom of=/d/rows bs=1M count=2; minictl volume backup p_v";
 
 /// Returns the key `x-backup` with these further keys. Its schedule is never due.
 fn policy(server: &Server, keys: &str) -> String {
@@ -124,7 +124,7 @@ fn an_emptied_volume_and_a_drill_keep_backups_from_expiring() {
     };
     server.script(FILL).ok();
     let full = ids(&server, "p_v");
-    server.minictl("service exec p_db rm /d/rows").ok();
+    server.minictl("service exec p/db rm /d/rows").ok();
     for _ in 0..3 {
         server
             .minictl("volume backup p_v")
@@ -275,12 +275,12 @@ fn no_container_starts_on_a_directory_that_is_half_restored() {
     wait_until_known(&server, "p_files");
     wait_until_known(&server, "p_db.1.d-rows");
     server
-        .minictl("service exec p_db touch /d/rows/1 /d/first")
+        .minictl("service exec p/db touch /d/rows/1 /d/first")
         .ok();
     server.minictl("volume backup p_files").ok();
     server.minictl("volume drill p_files").ok();
 
-    server.script("minictl service exec p_db rm /d/rows/1; touch $MINI_DATA_ROOT/volumes/p_files/restoring").ok();
+    server.script("minictl service exec p/db rm /d/rows/1; touch $MINI_DATA_ROOT/volumes/p_files/restoring").ok();
     let reader = format!("run --rm -v {files}/first:/f {BUSYBOX} true");
     server
         .minictl(&*reader)
@@ -288,7 +288,7 @@ fn no_container_starts_on_a_directory_that_is_half_restored() {
     server.minictl("volume restore --at latest p_files").ok();
     server.minictl(reader).ok();
     server
-        .minictl("service exec p_db ls /d/rows")
+        .minictl("service exec p/db ls /d/rows")
         .ok()
         .prints("1");
 

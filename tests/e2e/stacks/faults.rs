@@ -36,7 +36,7 @@ services:
 "#;
     let mut running = stack.spawn_up_on(asked, yaml, &["--wait-timeout", "55s"]);
     let inspect = |service: &str| {
-        let told = stack.on(asked, ["service", "inspect", &format!("shop_{service}")]);
+        let told = stack.on(asked, ["service", "inspect", &format!("shop/{service}")]);
         (told.code == 0).then(|| told.json()[0].clone())
     };
     let known = || {

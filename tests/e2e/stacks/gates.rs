@@ -38,7 +38,7 @@ fn a_gate_delays_only_the_start() {
     assert_eq!(left, [""; 0], "those that were made are those that run");
     let web = stack.service("web");
     let latch = &web["Latches"][0];
-    assert_eq!(latch["Dependency"], "shop_db", "{web:#}");
+    assert_eq!(latch["Dependency"], "shop/db", "{web:#}");
     assert_eq!(latch["DependencyRevision"], 1);
     assert!(
         latch["JudgedAt"].as_u64() > before,
@@ -67,7 +67,7 @@ fn an_open_gate_stays_open() {
     // 6: it does not delay replacements and additional tasks either.
     stack.set_flag("crash-web");
     stack.wait_for_log("up web", 3);
-    stack.on("node1", "service scale -d shop_web=3").ok();
+    stack.on("node1", "service scale -d shop/web=3").ok();
     stack.wait_for_log("up web", 4);
     stack.wait_for_state("web", 3, "Running");
     assert_eq!(stack.service("db")["ServiceStatus"]["RunningTasks"], 0);
@@ -198,7 +198,7 @@ services:
     let state = || stack.on("node1", "stack ls --format '{{.State}}'").ok();
     state().prints("rolled back");
     let history = || {
-        let words = "stack history --format '{{.Deployment}} {{.Status}}' shop";
+        let words = "deployments --format '{{.Deployment}} {{.Status}}' shop";
         stack.on("node1", words).ok().lines()
     };
     assert_eq!(history(), ["2 rolled back", "1 running"]);
@@ -206,7 +206,7 @@ services:
     stack.up(&good, &[]).ok();
     state().prints("converged");
     assert_eq!(history(), ["3 running", "2 rolled back", "1 replaced"]);
-    let back = stack.on("node1", "stack rollback --dry-run shop");
+    let back = stack.on("node1", "rollback --dry-run shop");
     back.ok().prints("nothing would change");
     // 1: failed.
     let paused = version(3, "'false'").replace("FAILURE", "pause");

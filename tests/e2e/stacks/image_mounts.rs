@@ -41,7 +41,7 @@ fn a_mounted_image_is_pinned_and_reaches_a_worker() {
     let after = |command: &str| {
         cluster.on("node1", command).ok();
         cluster
-            .on("node1", "service exec shop_web cat /m/version /site/page")
+            .on("node1", "service exec shop/web cat /m/version /site/page")
             .ok()
     };
     let up = format!("stack up -c {} shop", file.display());
@@ -51,6 +51,6 @@ fn a_mounted_image_is_pinned_and_reaches_a_worker() {
     publish("two ");
     after(&up).prints("one built");
     after(&format!("{up} --resolve-image always")).prints("two built");
-    after("stack rollback shop").prints("one built");
+    after("rollback shop").prints("one built");
     cluster.on("node1", "stack rm shop").ok();
 }

@@ -67,9 +67,9 @@ services:
         done
         shown() { minictl compose exec db sh -c 'echo $VERSION $(cat /data/format)'; }
 
-        echo n | refuses 'gives up all writes' minictl compose rollback --with-data
+        echo n | refuses 'gives up all writes' minictl rollback --with-data
         prints 'second second' shown
-        echo y | minictl compose rollback --with-data
+        echo y | minictl rollback --with-data
         prints 'first first' shown"#,
     );
 }

@@ -30,7 +30,7 @@ fn a_plan_changes_nothing_and_a_second_deployment_has_nothing_to_do() {
     let first = version(1, "apple", true);
     let planned = stack.plan(&first).code(2);
     for line in [
-        "+ create service shop_web",
+        "+ create service shop/web",
         "+ create service shop_other",
         "+ create network shop_default",
         "+ create config shop_word",
@@ -65,7 +65,7 @@ fn a_plan_changes_nothing_and_a_second_deployment_has_nothing_to_do() {
     stack
         .plan(&scaled)
         .code(2)
-        .has("~ adjust service shop_web")
+        .has("~ adjust service shop/web")
         .has("replicas: 2 -> 3");
     stack.up(&scaled, &["-q"]).ok();
     assert_eq!(stack.log_count("up web1"), 3);
@@ -73,7 +73,7 @@ fn a_plan_changes_nothing_and_a_second_deployment_has_nothing_to_do() {
     stack
         .plan(&version(2, "apple", true).replace("replicas: 2", "replicas: 3"))
         .code(2)
-        .has("~ update service shop_web");
+        .has("~ update service shop/web");
 }
 
 #[testkit::settings(tier = ci)]
@@ -89,7 +89,7 @@ fn a_stack_can_be_rolled_back_to_any_deployment() {
         "a changed file is a new file"
     );
     let numbers = || {
-        let words = "stack history --format '{{.Deployment}}' shop";
+        let words = "deployments --format '{{.Deployment}}' shop";
         stack.on("node1", words).ok().lines()
     };
     assert_eq!(numbers(), ["3", "2", "1"]);
@@ -102,7 +102,7 @@ fn a_stack_can_be_rolled_back_to_any_deployment() {
     roll_back(&["--to", "17"]).refused(1, &["17"]);
     roll_back(&["--dry-run"])
         .code(2)
-        .has("~ update service shop_web")
+        .has("~ update service shop/web")
         .has("- remove service shop_other");
     assert_eq!(numbers(), ["3", "2", "1"]);
 
@@ -139,7 +139,7 @@ fn services_missing_in_the_file_are_removed_only_with_prune() {
         let words = "stack services --format '{{.Name}}' shop";
         stack.on("node1", words).ok().lines()
     };
-    stack.wait_until("other is gone", || services() == ["shop_web"]);
+    stack.wait_until("other is gone", || services() == ["shop/web"]);
     assert_eq!(stack.log_count("up web1"), 2, "web was left alone");
 }
 

@@ -18,7 +18,7 @@ services:
 }
 
 fn history(stack: &TestStack) -> Vec<String> {
-    let words = "stack history --format '{{.Deployment}} {{.Status}}' shop";
+    let words = "deployments --format '{{.Deployment}} {{.Status}}' shop";
     stack.on("node1", words).ok().lines()
 }
 
@@ -32,7 +32,7 @@ fn a_command_that_is_overtaken_says_so() {
     assert!(!ended.stdout.contains("deployed"), "{ended}");
     assert_eq!(history(&stack), ["2 running", "1 incomplete"]);
 
-    let update = |probe: &'static str| ["service", "update", "--health-cmd", probe, "shop_web"];
+    let update = |probe: &'static str| ["service", "update", "--health-cmd", probe, "shop/web"];
     let overtaken = stack.spawn("node1", update("false"));
     stack.wait_for_log("up good", 2);
     stack.on("node1", update("exit 0")).ok();
@@ -57,7 +57,7 @@ fn a_command_returns_when_the_old_tasks_are_gone() {
     stack.up(&version("one", "true", 3), &[]).ok();
     stack.up(&version("two", "true", 3), &[]).ok();
     assert_eq!(stack.log_count("gone one"), 1);
-    stack.on("node1", "service update --force shop_web").ok();
+    stack.on("node1", "service update --force shop/web").ok();
     assert_eq!(stack.log_count("gone two"), 1);
 }
 
@@ -68,7 +68,7 @@ fn the_last_good_deployment_is_restored_after_many_bad_ones() {
     for number in 0..11 {
         stack.up_detached(&version(&format!("bad{number}"), "false", 0));
     }
-    stack.on("node1", "stack rollback -q shop").ok();
+    stack.on("node1", "rollback -q shop").ok();
     stack
         .plan(&version("good", "true", 0))
         .ok()

@@ -129,7 +129,7 @@ fn secrets_are_only_in_the_memory_of_nodes_that_need_them() {
     let planned = up(&stack, SECOND, &["stack", "plan"]).code(2);
     is_hidden(&planned.to_string(), "stack plan");
     assert!(
-        planned.stdout.contains("~ update service shop_web"),
+        planned.stdout.contains("~ update service shop/web"),
         "{planned}"
     );
     up(&stack, SECOND, &["stack", "up"]).ok();
@@ -147,17 +147,17 @@ fn secrets_are_only_in_the_memory_of_nodes_that_need_them() {
     // No command prints it.
     for line in [
         "secret ls",
-        "service inspect shop_web",
-        "service inspect --pretty shop_web",
-        "service logs shop_web",
-        "stack history shop",
+        "service inspect shop/web",
+        "service inspect --pretty shop/web",
+        "service logs shop/web",
+        "deployments shop",
         "stack ps --no-trunc shop",
     ] {
         is_hidden(&stack.on("node1", line).ok().to_string(), line);
     }
     for line in [
         "for id in $(minictl secret ls -q); do minictl secret inspect $id; done",
-        "for id in $(minictl stack ps -q shop); do minictl task inspect $id; done",
+        "for id in $(minictl stack ps -q shop); do minictl inspect --type task $id; done",
     ] {
         let told = stack.sh("node1", line).ok();
         assert!(told.stdout.contains("shop"), "{told}");

@@ -53,15 +53,15 @@ fn a_site_whose_answers_the_ingress_cannot_read_is_a_problem() {
     server.script("minictl compose -p shop up -d").code(1);
     // Half of the answers are redirects to HTTPS.
     server.script("curl -sSkL -o out -w '%{http_code} ' 'shop.localhost/[1-10]' >codes; grep -c '502 .*502' codes").ok();
-    let words = "shop_web: most of its requests fail";
+    let words = "shop/web: most of its requests fail";
     server.until(&format!("minictl doctor | grep 'service {words}'"));
     server.until(&format!("minictl ui | grep '{words}'"));
-    let why = server.minictl("why shop_web").code(1);
+    let why = server.minictl("why shop/web").code(1);
     assert!(!why.stdout.contains("publishes no port"), "{why}");
     why.has("most of its requests fail");
 
     up(&server, "shop", "one", site).ok();
-    server.until("curl -sfk 'https://shop.localhost/[1-10]'; ! minictl doctor | grep shop_web");
+    server.until("curl -sfk 'https://shop.localhost/[1-10]'; ! minictl doctor | grep shop/web");
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn stacks_share_an_ingress_with_wildcards_and_passwords() {
     let Some(server) = start() else { return };
     let wildcard = "x-https: {host: '*.a.localhost', port: 80}";
     up(&server, "a", "one", wildcard).refused(0, &["mini internal CA"]);
-    up(&server, "b", "two", wildcard).refused(1, &["`a_web` has the same host"]);
+    up(&server, "b", "two", wildcard).refused(1, &["`a/web` has the same host"]);
 
     let guarded = "x-https: {host: b.localhost, port: 80, basic-auth: users}";
     server.host().write_file("users", "reader:plain");

@@ -210,7 +210,7 @@ impl TestStack {
         tasks.retain(|task| {
             let new = !seen.contains(&task["Name"]);
             seen.push(task["Name"].clone());
-            new && task["Service"] == format!("{STACK}_{service}")
+            new && task["Service"] == format!("{STACK}/{service}")
         });
         tasks
     }
@@ -228,7 +228,7 @@ impl TestStack {
     /// The output of `service inspect`.
     #[track_caller]
     pub(crate) fn service(&self, service: &str) -> Value {
-        let name = format!("{STACK}_{service}");
+        let name = format!("{STACK}/{service}");
         let told = self.on("node1", ["service", "inspect", &name]).ok();
         told.json()[0].clone()
     }

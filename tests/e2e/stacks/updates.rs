@@ -43,7 +43,7 @@ fn services_are_updated_after_their_dependencies() {
         let found = lines.iter().position(|line| line.contains(words));
         found.unwrap_or_else(|| panic!("{words:?} should be planned: {plan}"))
     };
-    let order = ["service shop_db", "service shop_web", "service shop_proxy"].map(place);
+    let order = ["service shop/db", "service shop/web", "service shop/proxy"].map(place);
     assert!(order.is_sorted(), "{plan}");
 
     // Dependents wait for the new revision, and are not updated before.
@@ -154,7 +154,7 @@ services:
         };
         stack.up(&text(1), &["-q"]).ok();
         let words = [
-            &format!("service `shop_{name}` can't be updated start-first"),
+            &format!("service `shop/{name}` can't be updated start-first"),
             reason,
             "--allow-dip",
         ];
@@ -162,7 +162,7 @@ services:
         stack.up(&text(2), &[]).refused(1, &words);
         assert_eq!(stack.log_count(&format!("down {name}1")), 0);
         let done = stack.up(&text(2), &["--allow-dip", "-q"]).ok();
-        let warned = format!("service `shop_{name}` is updated stop-first, not start-first");
+        let warned = format!("service `shop/{name}` is updated stop-first, not start-first");
         assert!(done.stderr.contains(&warned), "{done}");
         stack.assert_log_order(&[&format!("gone {name}1"), &format!("up {name}2")]);
     };

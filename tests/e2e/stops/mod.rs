@@ -94,7 +94,7 @@ volumes: {{data: {{}}}}",
 
     /// Returns the list of its tasks, in lower case.
     fn tasks(&self) -> String {
-        self.run("minictl service ps shop_web")
+        self.run("minictl service ps shop/web")
             .text()
             .to_lowercase()
     }
@@ -213,7 +213,7 @@ fn a_task_that_stops_first_serves_until_its_upload_has_ended() {
     for (version, command) in [
         (1, None),
         (2, Some("minictl compose restart")),
-        (2, Some("minictl service rollback shop_web")),
+        (2, Some("minictl service rollback shop/web")),
     ] {
         let upload = shop.upload();
         // The upload has to count as a long one, and to outlast a drain.
@@ -248,7 +248,7 @@ fn a_worker_finishes_its_job_or_is_reported() {
 
     up(3, "stop_grace_period: 1h").refused(0, &["was killed 1 s", "`stop_grace_period`"]);
     assert!(shop.tasks().contains("stop_grace_period"));
-    shop.run("minictl why shop_web").has("`stop_grace_period`");
+    shop.run("minictl why shop/web").has("`stop_grace_period`");
     shop.runs(2);
     shop.run("touch done");
     shop.runs(1);
@@ -309,7 +309,7 @@ fn one_old_task_stays_in_reserve() {
         shop.runs(replicas + 1);
     }
     shop.up(7, &keep("1h"));
-    shop.run("minictl compose rollback");
+    shop.run("minictl rollback");
     shop.runs(2);
 
     shop.up(4, &keep("3s"));

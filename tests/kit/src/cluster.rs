@@ -303,7 +303,7 @@ impl Cluster {
         let asked = [
             "minictl node ls",
             "minictl service ls",
-            "minictl task ls --no-trunc",
+            "minictl service ps --no-trunc $(minictl service ls -q)",
             "timeout 2 minictl events --since 1 --filter type=task --filter type=service --filter type=node",
         ];
         let told = asked.map(|line| {

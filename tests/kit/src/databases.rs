@@ -115,7 +115,7 @@ pub fn entries(text: &str) -> Vec<Entry> {
     text.split_inclusive('\n').filter_map(entry).collect()
 }
 
-/// A cluster whose service `s_db` keeps a ledger in the volume `s_data`, on one of the workers. It
+/// A cluster whose service `s/db` keeps a ledger in the volume `s_data`, on one of the workers. It
 /// also has the volume `s_other`.
 #[derive(Debug)]
 pub struct LedgerCluster {

@@ -103,7 +103,7 @@ function draw() {
   drawHeadline();
   for (const title of ["#nodes-title", "[data-to='#machines']"]) setText($(title), isHost ? "Containers" : "Nodes");
   const filtered = $("#filter").value ? [...tasks.values()].filter(isShown).length : tasks.size;
-  const example = isHost ? "minictl run -d nginx" : "minictl stack up -c compose.yaml NAME";
+  const example = isHost ? "minictl run -d nginx" : "minictl up -d";
   $("#empty").hidden = filtered > 0;
   setText($("#empty"), tasks.size ? "No task matches the filter." : `Nothing runs yet. Try “${example}”.`);
   $("#nodes").classList.toggle("compact", (isCompact = filtered > MAX_LARGE_BOXES));
@@ -120,9 +120,8 @@ function draw() {
   fill($("#updates"), updating.slice(0, MAX_UPDATES).map(updateRow));
   const listed = all.filter((it) => matches(it.stack, it.name, it.ports));
   for (const name of stackRows.keys()) if (!listed.some((it) => it.stack === name)) stackRows.delete(name);
-  const stackRow = (name) => cached(stackRows, name, () => el("li.stack-name", {}, link({ stack: name }, name)));
   const beginsStack = (service, index) => service.stack && service.stack !== listed[index - 1]?.stack;
-  fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it.stack), serviceRow(it)] : [serviceRow(it)])));
+  fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it), serviceRow(it)] : [serviceRow(it)])));
   drawVolumes();
   drawCertificates();
   dirty.clear();
@@ -220,10 +219,10 @@ function column(node, arrivals) {
 
 function nodeHead({ id, name, role, condition, version, meters }) {
   if (!id) return [el("h3", {}, name)];
-  const words = [role, condition, `v${version}`];
+  const words = [role, condition, version && `v${version}`];
   const meter = ([label, value]) => el("label", {}, `${label} ${value}%`, el("meter", { max: 100, value }));
   return [
-    el("h3", {}, link({ node: id }, name), role === "leader" && el("span", { "aria-hidden": true }, " ★")),
+    el("h3", {}, role ? link({ node: id }, name) : name, role === "leader" && el("span", { "aria-hidden": true }, " ★")),
     el("p", {}, words.filter(Boolean).join(" · ")),
     meters && el("div.meters", {}, ...Object.entries(meters).map(meter)),
   ];
@@ -236,7 +235,7 @@ function box(task, arrivals) {
   Object.assign(element, { task, isCompact });
   const isSmall = isCompact && !["failed", "waiting"].includes(task.phase);
   element.className = `box ${task.phase}${isSmall ? " small" : ""}`;
-  const prefix = `${stackOf(task)}_`;
+  const prefix = `${stackOf(task)}/`;
   const name = task.name.startsWith(prefix) ? task.name.slice(prefix.length) : task.name;
   const label = `${task.name}, ${task.phase}`;
   element.title = label;
@@ -295,12 +294,20 @@ function updateRow(service) {
   return row;
 }
 
+function stackRow({ stack, follows, deployment }) {
+  const row = cached(stackRows, stack, () => el("li.stack-name"));
+  const notes = [follows && `follows ${follows}`, deployment && `deployment ${deployment}`].filter(Boolean).join(" · ");
+  redraw(row, notes, () => [link({ stack }, stack), notes && el("span", {}, notes)]);
+  return row;
+}
+
 function serviceRow(service) {
   const isNew = !serviceRows.has(service.id);
   const row = cached(serviceRows, service.id, () => el("li"));
   if (!dirty.has(service.id) && !isNew) return row;
-  row.classList.toggle("failed", Boolean(service.problem));
-  const state = `${service.problem && "✕ "}${service.running}/${service.wanted} ${service.is_job ? "completed" : "running"}`;
+  const isFailing = Boolean(service.problem) || (!service.is_job && service.wanted > 0 && !service.running);
+  row.classList.toggle("failed", isFailing);
+  const state = `${isFailing ? "✕ " : ""}${service.running}/${service.wanted} ${service.is_job ? "completed" : "running"}`;
   const usage = serviceUsage[service.id];
   const notes = [usage && `CPU ${FORMATS.share(usage.cpus)} · ${FORMATS.bytes(usage.memory_bytes)}`, service.ports].filter(Boolean).join(" · ");
   redraw(row, [service.name, state, notes], ([name]) => [link({ service: service.id }, name), " ", el("span", {}, state), " ", notes && el("small", {}, notes)]);

@@ -1,11 +1,11 @@
-// The tables that are loaded when the viewer opens them: events, networks, secrets, deployments, a configuration.
+// The tables that are loaded when the viewer opens them: events, networks, secrets, a configuration.
 
 import { on, send } from "./connection.js";
 import { $, el, fillTable, setText, time } from "./dom.js";
 
 /** Requests by their <details> element. The server answers one at a time: the first. */
 const waiting = new Map();
-let subject = null, application, isHost = false;
+let subject = null, isHost = false, hasKey = false;
 
 function sendFirst() {
   const [listing] = waiting.values();
@@ -15,14 +15,15 @@ function sendFirst() {
 function load(details) {
   if (!details.open) return;
   const { of } = details.dataset;
-  const options = { events: { hours: Number($("#hours").value), search: $("#event-search").value }, configuration: { subject }, deployments: { application } };
+  const options = { events: { hours: Number($("#hours").value), search: $("#event-search").value }, configuration: { subject } };
   waiting.set(details, { of, ...options[of] });
   setText(details.querySelector("p"), "Loading…");
   sendFirst();
 }
 
 function showAvailable() {
-  $("[data-of=secrets]").hidden = isHost;
+  $("[data-of=secrets]").hidden = isHost || hasKey;
+  $("[data-of=networks]").hidden = hasKey;
   // A project has the settings in its containers, whose IDs are longer than those of tasks.
   const isContainer = subject?.task?.length === 64;
   const isOfCluster = subject?.service && !subject.service.includes("/");
@@ -38,23 +39,12 @@ export function offerConfiguration(next) {
   showAvailable();
 }
 
-/** Shows the deployments of another stack, or of none. */
-export function showDeployments(next) {
-  if (next === application) return;
-  application = next;
-  const details = $("#history");
-  waiting.delete(details);
-  details.querySelector("table").replaceChildren();
-  details.hidden = !application;
-  details.open = Boolean(application);
-  load(details);
-}
-
 export function setIsHost(value) {
   isHost = value;
   showAvailable();
 }
 
+on("board", ({ key }) => (hasKey = Boolean(key)));
 on("open", sendFirst);
 on("list", ({ listing, table: { columns, rows, note } }) => {
   const details = $(`[data-of=${listing.of}]`);
@@ -69,7 +59,7 @@ on("list", ({ listing, table: { columns, rows, note } }) => {
 for (const details of document.querySelectorAll("[data-of]")) {
   const form = details.querySelector("form") ?? details.appendChild(el("form"));
   form.append(el("button", {}, "Refresh"), el("p", { role: "status" }));
-  details.append(el("table"));
+  details.append(el("div.scroll", { tabindex: 0, role: "group", "aria-label": details.querySelector("summary").textContent }, el("table")));
   details.ontoggle = form.onchange = form.onsubmit = (event) => {
     event.preventDefault();
     load(details);

@@ -38,8 +38,9 @@ function followAddress() {
 
 on("refused", logOut);
 on("lost", (reason) => showStale(`${sentence(reason) || "The connection is lost."} What you see is out of date. Connecting again…`));
-on("board", ({ stale, may_act }) => {
+on("board", ({ stale, may_act, key }) => {
   showStale(stale && `${sentence(stale)} What you see is out of date. Trying again…`);
+  setText($("#key-name"), key ? `Key ${key}` : "");
   $("#read-only").hidden = may_act;
   $("#log-out").hidden = $("nav").hidden = false;
 });

@@ -3,14 +3,15 @@
 
 import { ask } from "./actions.js";
 import { on, send } from "./connection.js";
+import { drawBuildLog, drawDeployments } from "./deployments.js";
 import { $, el, href, link, redraw, setText, time } from "./dom.js";
-import { offerConfiguration, showDeployments } from "./lists.js";
+import { offerConfiguration } from "./lists.js";
 import { showRecorded } from "./recorded.js";
 import { openShell } from "./shell.js";
 
 const MAX_LINES = 1000;
 const SEARCH_DELAY_MS = 250;
-const EMPTY = { title: "Loading…", offers: [], facts: [], links: [], health: [], deployments: [] };
+const EMPTY = { title: "Loading…", offers: [], facts: [], links: [], health: [], history: [], last_change: [], log: [] };
 
 let subject = null, moment = null, opener, searchTimer;
 /** Lines that have not been drawn yet. */
@@ -21,7 +22,7 @@ let isPaused = false, lastTop = 0;
 const isOpen = (other) => subject && href(other) === href(subject);
 
 export function openFromAddress() {
-  const [, kind, id, from, to] = location.hash.match(/^#(node|stack|service|task|site|volume)\/([^?]+)(?:\?from=([0-3]?\d{9})&to=([0-3]?\d{9}))?/) ?? [];
+  const [, kind, id, from, to] = location.hash.match(/^#(node|stack|service|task|site|volume|build)\/([^?]+)(?:\?from=([0-3]?\d{9})&to=([0-3]?\d{9}))?/) ?? [];
   const earlier = subject;
   moment = from ? [Number(from), Number(to)] : null;
   if (kind && !subject) opener = document.activeElement;
@@ -33,7 +34,7 @@ export function openFromAddress() {
   $("#panel").hidden = !subject || !sessionStorage.getItem("token");
   showRecorded(subject, moment);
   if (earlier && isOpen(earlier)) return subscribeToLogs();
-  $("#logs").hidden = kind === "node" || kind === "volume";
+  $("#logs").hidden = ["node", "volume", "build"].includes(kind);
   $("#search").value = "";
   setText($("#panel-error"), "");
   draw(EMPTY);
@@ -68,7 +69,8 @@ on("no_panel", (reply) => {
 
 function draw(panel) {
   setText($("#panel-title"), panel.title);
-  showDeployments(panel.stack);
+  drawDeployments(panel);
+  drawBuildLog(panel.log);
   redraw($("#offers"), [panel.target, panel.offers, panel.shell], () => [
     ...panel.offers.map(({ label, action }) => el("button", { onclick: () => ask(panel.target, action) }, label)),
     panel.shell && el("button", { onclick: () => openShell(panel) }, "Shell"),
@@ -81,14 +83,8 @@ function draw(panel) {
   const result = ({ at_ms, exit_code, output }) =>
     el("li", {}, `${time(at_ms)} ${exit_code ? `✕ exit code ${exit_code}` : "✓ passed"} `, el("samp", {}, output));
   redraw($("#health"), panel.health, (all) => (all.length ? [el("h3", {}, "Health checks"), el("ul", {}, ...all.map(result))] : []));
-  const deployment = ({ title, at_ms, changes }) => [
-    el("h3", {}, title, at_ms && el("small", {}, ` ${time(at_ms)}`)),
-    el("ul", {}, ...(changes.length ? changes : ["no service has changed"]).map((line) => el("li", {}, el("samp", {}, line)))),
-  ];
-  redraw($("#deployments"), panel.deployments, (all) => [
-    ...all.slice(0, 1).flatMap(deployment),
-    all.length > 1 && el("details", {}, el("summary", {}, "Earlier deployments"), ...all.slice(1).flatMap(deployment)),
-  ]);
+  const change = (line) => el("li", {}, el("samp", {}, line));
+  redraw($("#last-change"), panel.last_change, (lines) => (lines.length ? [el("h3", {}, "Last change"), el("ul", {}, ...lines.map(change))] : []));
 }
 
 function pause(value) {

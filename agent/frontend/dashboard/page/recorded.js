@@ -17,7 +17,7 @@ export function showRecorded(next, nextMoment) {
     setText($("#plot-notes"), "");
     $("#requests").hidden = true;
   }
-  subject = next?.volume ? null : next;
+  subject = next?.volume || next?.build ? null : next;
   moment = nextMoment;
   $("#moment").hidden = !moment || !subject || Boolean(subject.node);
   if (!$("#moment").hidden) {

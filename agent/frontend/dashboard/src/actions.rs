@@ -257,8 +257,8 @@ fn of_stack(objects: &Objects, name: &str, action: Action) -> Option<Step> {
         .values()
         .find(|service| service.stack == name)?;
     let verb = match action {
-        Action::RollBack if service.deployment > 1 => "stack rollback -d".to_owned(),
-        Action::RollBackTo(number) => format!("stack rollback -d --to {number}"),
+        Action::RollBack if service.deployment > 1 => "rollback -d -p".to_owned(),
+        Action::RollBackTo(number) => format!("rollback -d --to {number} -p"),
         _ => return None,
     };
     step(
@@ -440,7 +440,7 @@ mod tests {
             Stack,
             "blog",
             RollBack,
-            "minictl stack rollback -d blog",
+            "minictl rollback -d -p blog",
             Some(RollBackTo(4)),
         );
         check(

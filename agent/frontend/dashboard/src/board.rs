@@ -100,7 +100,7 @@ impl Objects {
                 let mut services = self.services.values();
                 services.any(|service| service.stack == *name && is_project_service(&service.id))
             }
-            Subject::Node(_) | Subject::Site(_) | Subject::Volume(_) => false,
+            Subject::Node(_) | Subject::Site(_) | Subject::Volume(_) | Subject::Build(_) => false,
         };
         is_of_project || self.is_host()
     }

@@ -12,7 +12,7 @@ use api::v1::host_reply::State as HostState;
 use api::v1::{Details, GetHostRequest, HistoryQuery, Overview, SubjectRef, WatchOverviewRequest};
 use diagnosis::Problem;
 use engine::Engine;
-use model::NodeRole;
+use model::{DeployKey, NodeRole};
 use spec::Timestamp;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -49,6 +49,22 @@ pub struct Setup {
     /// The path of `minictl`, and the options that make it use the same daemon and the same
     /// containers.
     pub minictl: Vec<OsString>,
+    /// The deploy key with which `daemon` is reached, if it is.
+    pub key: Option<KeyHolder>,
+}
+
+/// A viewer who has a deploy key.
+pub struct KeyHolder {
+    /// The managers' record of the key.
+    pub record: DeployKey,
+    /// The key itself, for `minictl`; `None` if that finds it in the environment.
+    pub text: Option<String>,
+}
+
+impl std::fmt::Debug for KeyHolder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "KeyHolder({})", self.record.name)
+    }
 }
 
 /// The live model; clones share it.
@@ -60,6 +76,7 @@ struct Inner {
     daemon: Channel,
     host: Option<Host>,
     minictl: Vec<OsString>,
+    key: Option<KeyHolder>,
     state: watch::Sender<State>,
     viewers: watch::Sender<usize>,
     listing: tokio::sync::Mutex<()>,
@@ -95,26 +112,45 @@ impl Dashboard {
     /// Starts a task that does nothing until there is a viewer. Must be called within a tokio
     /// runtime.
     pub fn start(setup: Setup) -> Dashboard {
-        let dashboard = Dashboard(Arc::new(Inner {
+        let dashboard = Dashboard::new(setup);
+        tokio::spawn(dashboard.clone().follow_while_viewed());
+        dashboard
+    }
+
+    /// Creates a dashboard that shows nothing until its owner [follows](Self::follow) the cluster.
+    pub(crate) fn new(setup: Setup) -> Dashboard {
+        Dashboard(Arc::new(Inner {
+            key: setup.key,
             daemon: setup.daemon,
             host: setup.engine.map(Host::new),
             minictl: setup.minictl,
             state: watch::Sender::default(),
             viewers: watch::Sender::default(),
             listing: tokio::sync::Mutex::default(),
-        }));
-        tokio::spawn(dashboard.clone().follow_while_viewed());
-        dashboard
+        }))
+    }
+
+    /// The record of the deploy key whose rights it has, if it has those of one.
+    pub(crate) fn key(&self) -> Option<&DeployKey> {
+        self.0.key.as_ref().map(|key| &key.record)
+    }
+
+    /// The path of `minictl`.
+    pub(crate) fn program(&self) -> &std::ffi::OsStr {
+        self.0
+            .minictl
+            .first()
+            .map_or("minictl".as_ref(), OsString::as_os_str)
     }
 
     /// The command that runs `minictl` with these arguments.
     pub fn minictl(&self, arguments: &[String]) -> Command {
-        let mut words = self.0.minictl.iter();
-        let mut command =
-            Command::new(words.next().map_or("minictl".as_ref(), OsString::as_os_str));
+        let key = self.0.key.as_ref().and_then(|key| key.text.as_ref());
+        let mut command = Command::new(self.program());
         command
-            .args(words)
+            .args(self.0.minictl.iter().skip(1))
             .args(arguments)
+            .envs(key.map(|text| ("MINI_KEY", text)))
             .envs(
                 self.0
                     .host
@@ -217,12 +253,14 @@ impl Dashboard {
     }
 
     /// Follows the cluster or the host, and starts again after each failure.
-    async fn follow(&self) {
+    pub(crate) async fn follow(&self) {
         let mut was_manager = false;
         loop {
             let started = Instant::now();
             // A manager whose daemon is restarting is still a manager.
-            was_manager = self.is_manager().await.unwrap_or(was_manager);
+            if self.0.host.is_some() {
+                was_manager = self.is_manager().await.unwrap_or(was_manager);
+            }
             let followed = match &self.0.host {
                 Some(host) if !was_manager => self.follow_host(host).await,
                 _ => self.follow_cluster().await,

@@ -124,6 +124,10 @@ fn cluster_parts(objects: &Objects, now: Timestamp) -> Vec<String> {
             plural(lasting.map(|service| service.wanted).sum(), "task")
         ),
     ];
+    // A deploy key sees only the names of the nodes that run its tasks.
+    if objects.nodes.values().all(|node| node.role.is_empty()) {
+        parts.drain(..2);
+    }
     let updates: Vec<String> = services.filter_map(progress).collect();
     match updates.len() {
         ..=MAX_UPDATES => parts.extend(updates),

@@ -51,7 +51,7 @@ use tokio::io::unix::AsyncFd;
 pub use actions::{Action, AvailableAction, Plan, shell_arguments};
 pub use api::overview::{Phase, Subject};
 pub use board::Objects;
-pub use feed::{Dashboard, Setup};
+pub use feed::{Dashboard, KeyHolder, Setup};
 pub use headline::{Entry, Headline};
 pub use host_meter::HostMeter;
 pub use listing::{Listing, Table};

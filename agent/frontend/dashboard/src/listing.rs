@@ -27,11 +27,6 @@ pub enum Listing {
     Networks,
     /// The names of a cluster's secrets.
     Secrets,
-    /// The deployments of a stack, the newest first.
-    Deployments {
-        /// The name of the stack.
-        application: String,
-    },
     /// All settings of a service or a container.
     Configuration {
         /// A service of a cluster, or a container of a host.
@@ -61,14 +56,6 @@ impl Listing {
             }
             Listing::Networks => "network ls",
             Listing::Secrets => "secret ls",
-            Listing::Deployments { application } => {
-                let mut services = objects.services.values();
-                let is_known = services.any(|service| service.stack == *application);
-                if !is_known || application.contains(' ') {
-                    return Err(Error::Gone);
-                }
-                &format!("compose --project-name={application} history")
-            }
             Listing::Configuration { subject } => &match subject {
                 Subject::Service(id)
                     if !objects.is_local(subject) && objects.services.contains_key(id) =>
@@ -95,9 +82,6 @@ impl Listing {
             Listing::Events { .. } => vec!["Time", "Type", "Action", "Name", "Detail", "By"],
             Listing::Networks => vec!["Name", "Driver", "Scope", "Subnet", "Internal"],
             Listing::Secrets => vec!["Name", "Created", "Updated"],
-            Listing::Deployments { .. } => {
-                vec!["Deployment", "Created", "Commit", "Changes", "Status"]
-            }
             Listing::Configuration { .. } => vec!["Setting", "Value"],
         };
         let mut lines = output.lines().collect::<Vec<_>>();

@@ -126,7 +126,7 @@ async fn read_cluster(
         Subject::Service(id) => request.service = id,
         Subject::Stack(name) => request.stack = name,
         Subject::Node(_) => return Err(Error::NodeLog),
-        Subject::Site(_) | Subject::Volume(_) => return Err(Error::NoLog),
+        Subject::Site(_) | Subject::Volume(_) | Subject::Build(_) => return Err(Error::NoLog),
     }
     let stream = api::control(dashboard.daemon()).logs(request).await;
     let mut stream = stream?.into_inner();

@@ -1,12 +1,13 @@
 //! The details of a subject, ready to be drawn. Pure.
 
 use api::overview::Subject;
-use api::v1::{DeploymentDiff, Details, Fact, HealthResult, Link};
+use api::v1::{DeploymentSummary, Details, Fact, HealthResult, Link};
 use serde::Serialize;
 use spec::units::binary;
 
 use crate::actions::{self, AvailableAction};
 use crate::board::Objects;
+use crate::session::Access;
 use crate::text::make_printable;
 
 /// Everything about one subject, except its logs and its history.
@@ -22,12 +23,14 @@ pub struct Panel {
     pub links: Vec<Link>,
     /// The last results of a task's health check, the newest first.
     pub health: Vec<HealthResult>,
-    /// The deployments, the newest first.
-    pub deployments: Vec<DeploymentDiff>,
+    /// The deployments of a stack, the newest first.
+    pub history: Vec<DeploymentSummary>,
+    /// The changes of a service's last update, one line each.
+    pub last_change: Vec<String>,
+    /// The last lines of a build.
+    pub log: Vec<String>,
     /// The subject of the actions. For a site, that is its stack or its service.
     pub target: Subject,
-    /// The target, if it is a stack and so has a list of deployments. A project has none.
-    pub stack: Option<String>,
     /// The actions that the viewer can run.
     pub offers: Vec<AvailableAction>,
     /// The arguments of `minictl` for a shell, if the viewer can open one.
@@ -35,13 +38,13 @@ pub struct Panel {
 }
 
 impl Panel {
-    /// Builds the panel of a subject. Without `may_act`, it offers no actions and no shell.
+    /// Builds the panel of a subject. It offers only what the viewer may do.
     pub(crate) fn of(
         subject: &Subject,
         target: Subject,
         mut details: Details,
         objects: &Objects,
-        may_act: bool,
+        access: Access,
     ) -> Panel {
         let noun = match (subject, objects.is_local(subject)) {
             (Subject::Node(_), false) => "Node",
@@ -53,6 +56,7 @@ impl Panel {
             (Subject::Task(_), true) => "Container",
             (Subject::Site(_), _) => "Site",
             (Subject::Volume(_), _) => "Volume",
+            (Subject::Build(_), _) => "Build",
         };
         if let Subject::Node(id) = subject
             && let Some(node) = objects.nodes.get(id)
@@ -73,32 +77,40 @@ impl Panel {
         make_printable(details.facts.iter_mut().map(|fact| &mut fact.value));
         make_printable(details.links.iter_mut().map(|link| &mut link.label));
         make_printable(details.health.iter_mut().map(|health| &mut health.output));
-        for deployment in &mut details.deployments {
-            deployment.changes.iter_mut().for_each(shorten_digests);
-            make_printable(deployment.changes.iter_mut().chain([&mut deployment.title]));
-        }
-        let stack = match &target {
-            Subject::Stack(name) if !objects.is_local(&target) => Some(name.clone()),
-            _ => None,
-        };
+        details.last_change.iter_mut().for_each(shorten_digests);
+        make_printable(details.last_change.iter_mut().chain(&mut details.log));
+        details.history.iter_mut().for_each(tidy);
 
         Panel {
-            stack,
             subject: subject.clone(),
             title: format!("{noun} {}", details.title),
             facts: details.facts,
             links: details.links,
             health: details.health,
-            deployments: details.deployments,
-            offers: if may_act {
+            history: details.history,
+            last_change: details.last_change,
+            log: details.log,
+            offers: if access.may_act_on(&target) {
                 actions::offers(objects, &target)
             } else {
                 Vec::new()
             },
-            shell: actions::shell_arguments(objects, subject).filter(|_| may_act),
+            shell: actions::shell_arguments(objects, subject).filter(|_| access.has_shell()),
             target,
         }
     }
+}
+
+fn tidy(deployment: &mut DeploymentSummary) {
+    deployment.details.iter_mut().for_each(shorten_digests);
+    make_printable(deployment.details.iter_mut().chain(&mut deployment.changes));
+    make_printable([
+        &mut deployment.subject,
+        &mut deployment.author,
+        &mut deployment.error,
+        &mut deployment.actor,
+        &mut deployment.commit,
+    ]);
 }
 
 /// Keeps 12 of the 64 digits of each digest in a line.

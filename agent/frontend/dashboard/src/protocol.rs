@@ -104,6 +104,8 @@ pub enum Reply {
         stale: String,
         /// Whether this viewer can run actions.
         may_act: bool,
+        /// The name of the viewer's deploy key, if it has one.
+        key: Option<String>,
     },
     /// The selected subject.
     Panel(Box<Panel>),

@@ -37,8 +37,45 @@ const MAX_INPUTS: usize = 256;
 pub enum Access {
     /// Look at everything, including logs.
     ReadOnly,
+    /// Run the actions of applications, as a deploy key may.
+    Applications {
+        /// Whether it may also open shells.
+        has_shell: bool,
+    },
     /// Look at everything, run actions and open shells.
     Full,
+}
+
+impl Access {
+    /// Returns what is left of these permissions for the holder of a key. The managers enforce that;
+    /// it only keeps the views from offering what would fail.
+    fn with_key(self, key: Option<&model::DeployKey>) -> Access {
+        match key {
+            None => self,
+            Some(key) if key.read_only || self == Access::ReadOnly => Access::ReadOnly,
+            Some(key) => Access::Applications {
+                has_shell: key.has_shell(),
+            },
+        }
+    }
+
+    /// Whether the viewer can run the actions of a subject.
+    pub(crate) fn may_act_on(self, subject: &Subject) -> bool {
+        match self {
+            Access::ReadOnly => false,
+            Access::Applications { .. } => {
+                matches!(subject, Subject::Stack(_) | Subject::Service(_))
+            }
+            Access::Full => true,
+        }
+    }
+
+    pub(crate) fn has_shell(self) -> bool {
+        matches!(
+            self,
+            Access::Full | Access::Applications { has_shell: true }
+        )
+    }
 }
 
 /// The session of a viewer. Dropping it stops everything but actions that are running.
@@ -79,6 +116,7 @@ impl Session {
     /// Starts to send the board. Nothing is prepared for a viewer until it has taken the reply
     /// before. Must be called within a tokio runtime.
     pub fn open(dashboard: &Dashboard, access: Access) -> (Session, mpsc::Receiver<Reply>) {
+        let access = access.with_key(dashboard.key());
         let (replies, receiver) = mpsc::channel(1);
         let session = Session {
             dashboard: dashboard.clone(),
@@ -234,7 +272,8 @@ async fn send_board(dashboard: Dashboard, access: Access, replies: mpsc::Sender<
                 overview,
                 headline: state.headline.as_ref().filter(|_| !has_more).cloned(),
                 stale: state.stale.clone(),
-                may_act: access == Access::Full,
+                may_act: access != Access::ReadOnly,
+                key: dashboard.key().map(|key| key.name.clone()),
             });
             has_more
         };
@@ -305,6 +344,12 @@ async fn panel(
         }
         _ => dashboard.details(subject).await?,
     };
+    // A site has the actions of its stack, so it shows the deployments that they refer to.
+    let is_local = state.borrow().board.objects.is_local(&target);
+    if target != *subject && matches!(target, Subject::Stack(_)) && !is_local {
+        details.history = dashboard.details(&target).await?.history;
+    }
+
     let state = state.borrow();
     for problem in &state.problems {
         let is_measured = matches!(problem.kind, Kind::Slow | Kind::Requests | Kind::Incident);
@@ -322,7 +367,7 @@ async fn panel(
         target,
         details,
         &state.board.objects,
-        access == Access::Full,
+        access,
     ))
 }
 
@@ -415,7 +460,7 @@ async fn send_table(
         let arguments = listing.arguments(&dashboard.state().borrow().board.objects)?;
         let (output, warnings) =
             timeout(LISTING_TIMEOUT, minictl(&dashboard, &arguments, &[0])).await??;
-        listing.table(&output, warnings, access == Access::Full)
+        listing.table(&output, warnings, access != Access::ReadOnly)
     };
     let table = made.await.unwrap_or_else(|error| Table {
         note: format!("Not available: {error}"),

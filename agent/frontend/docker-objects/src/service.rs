@@ -16,7 +16,7 @@ pub const FILTERS: &[&str] = &["id", "name", "label", "mode", "runtime"];
 pub fn matches(service: &Service, key: &str, value: &str) -> bool {
     match key {
         "id" => service.id.starts_with(value),
-        "name" => service.spec.name.starts_with(value),
+        "name" => model::swarm_name(&service.spec.name).starts_with(&model::swarm_name(value)),
         "label" => has_label(&translate::show_labels(&service.spec), value),
         "mode" => mode_name(&service.spec) == value,
         _ => value == "container",

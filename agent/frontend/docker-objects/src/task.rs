@@ -101,7 +101,10 @@ impl Entry<'_> {
 pub fn matches(task: &Task, view: &TaskView, key: &str, value: &str) -> bool {
     match key {
         "id" => task.id.starts_with(value),
-        "name" => format!("{}.{}", view.name, task.id).starts_with(value),
+        "name" => {
+            let name = model::swarm_name(&format!("{}.{}", view.name, task.id));
+            name.starts_with(&model::swarm_name(value))
+        }
         "desired-state" => desired_state(task).to_string().eq_ignore_ascii_case(value),
         _ => value == "container",
     }

@@ -76,7 +76,7 @@ pub use model::{
 pub use names::{OUR_LINKS, overlay_bridge};
 pub use netns::Netns;
 pub use networks::{DEFAULT_NETWORK, Networks, Options};
-pub use nft::strangers::{STRANGER_IPV6, translate_proxied};
+pub use nft::external::{EXTERNAL_IPV6, translate_proxied};
 pub use overlay::find_overlap;
 pub use ports::{check_ephemeral_ports, forward_target};
 pub use protocol::{ParsePortError, Protocol};

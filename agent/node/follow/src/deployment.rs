@@ -1,9 +1,11 @@
 //! Brings one application to the commit that is due for it.
 
+use std::cell::RefCell;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use model::Build;
 use model::following::{DeployAttempt, Follower, Head, Inputs, Repository, TAGS};
 use orchestrator::following::{
     Progress, Work, begin_attempt, due_work, gives_way, inputs_to_skip, newest_match, note_attempt,
@@ -14,7 +16,7 @@ use crate::commit_tree::CommitTree;
 use crate::error::Error;
 use crate::git::{Fetched, Remote, Trust};
 use crate::now;
-use crate::output::Ended;
+use crate::output::{Ended, Watcher};
 use crate::store::Store;
 use crate::workspace::{BuildTurn, Workspace};
 
@@ -60,9 +62,8 @@ impl Commit<'_> {
     }
 }
 
-/// Deploys a commit. Its second argument says, given the time for which the deployment has printed
-/// nothing, whether that should end. `None` means that it was interrupted, so that it is repeated.
-pub type Deploy<'a> = &'a dyn Fn(&Commit<'_>, &dyn Fn(Duration) -> bool) -> Option<Ended>;
+/// Deploys a commit. `None` means that it was interrupted, so that it is repeated.
+pub type Deploy<'a> = &'a dyn Fn(&Commit<'_>, Watcher<'_>) -> Option<Ended>;
 
 /// The work that is due for one application.
 pub struct Deployment<'a> {
@@ -93,7 +94,16 @@ impl Deployment<'_> {
             return Ok(None);
         };
 
-        match self.try_to_run(repository, head, deploy) {
+        let mut build = Build {
+            stack: self.name.to_owned(),
+            commit: self.wanted(head).to_owned(),
+            actor: match self.work {
+                Work::Ordered(order) => order.actor.clone(),
+                Work::NewHead | Work::Again | Work::Remove => None,
+            },
+            ..Build::default()
+        };
+        match self.try_to_run(repository, head, &mut build, deploy) {
             // Without the managers, it counts as interrupted.
             Err(error @ Error::Cluster(_)) => Err(error),
             Err(error) => {
@@ -105,7 +115,8 @@ impl Deployment<'_> {
                     &newest.id,
                     now(),
                 );
-                let mut attempt = ended(attempt, Ended::failed(&sys::error::chain(&error)));
+                let mut attempt =
+                    self.finish(attempt, &build, Ended::failed(&sys::error::chain(&error)))?;
                 plan_retry(&mut attempt, now());
                 self.end(attempt, None).map(Some)
             }
@@ -117,6 +128,7 @@ impl Deployment<'_> {
         &self,
         repository: &Repository,
         head: &Head,
+        build: &mut Build,
         deploy: Deploy<'_>,
     ) -> Result<Option<DeployAttempt>, Error> {
         let (home, _lock) = self.workspace.home(self.name)?;
@@ -125,7 +137,14 @@ impl Deployment<'_> {
         let wanted = self.wanted(head);
 
         let clone_lock = self.workspace.lock_clone()?;
-        let Fetched { id, subject } = remote.fetch(wanted, head, &clone)?;
+        let Fetched {
+            id,
+            subject,
+            author,
+        } = remote.fetch(wanted, head, &clone)?;
+        build.commit.clone_from(&id);
+        build.subject.clone_from(&subject);
+        build.author = author;
         let files = remote.tree(&id, &clone)?;
         drop(clone_lock);
 
@@ -145,7 +164,9 @@ impl Deployment<'_> {
         // repeated.
         let is_own = newest.id != attempt.began_after && newest.spec.commit == format!("{id:.7}");
         if is_own && !newest.error.is_empty() {
-            attempt = ended(attempt, Ended::failed(&newest.error));
+            attempt = self.finish(attempt, build, Ended::failed(&newest.error))?;
+        } else if let Some(error) = attempt.error.clone().filter(|_| attempt.ended_at.is_some()) {
+            attempt = self.finish(attempt, build, Ended::failed(&error))?;
         }
         if attempt.ended_at.is_some() {
             return self.end(attempt, None).map(Some);
@@ -155,6 +176,7 @@ impl Deployment<'_> {
         if !self.begin(&attempt)? {
             return Ok(None);
         }
+        self.store.client().record_build(build.clone())?;
 
         let clone_lock = self.workspace.lock_clone()?;
         // The clone may have been replaced while this waited for its turn.
@@ -175,7 +197,7 @@ impl Deployment<'_> {
             turn: Mutex::new(Some(turn)),
             inputs: Mutex::new(None),
         };
-        self.deploy(attempt, commit, deploy)
+        self.deploy(attempt, build, commit, deploy)
     }
 
     /// Returns the ID of the commit that is due, or whatever the operator has named it by.
@@ -192,11 +214,21 @@ impl Deployment<'_> {
     fn deploy(
         &self,
         attempt: DeployAttempt,
+        build: &Build,
         commit: Commit<'_>,
         deploy: Deploy<'_>,
     ) -> Result<Option<DeployAttempt>, Error> {
         let began = Instant::now();
-        let should_end = |silence| {
+        let stored_log = RefCell::new(String::new());
+        let should_end = |silence, log: &str| {
+            if stored_log.replace(log.to_owned()) != log {
+                // The build goes on without the managers, and its end stores the whole log.
+                let _ = self.store.client().record_build(Build {
+                    log: log.to_owned(),
+                    ..build.clone()
+                });
+            }
+
             let build_time = commit.is_building().then(|| began.elapsed());
             let progress = Progress {
                 silence,
@@ -209,7 +241,7 @@ impl Deployment<'_> {
             return Ok(None);
         };
 
-        let mut attempt = ended(attempt, result);
+        let mut attempt = self.finish(attempt, build, result)?;
         let newest = self.newest_deployment()?.unwrap_or_default();
         if attempt.error.is_some() && newest.id == attempt.began_after {
             plan_retry(&mut attempt, now());
@@ -220,6 +252,27 @@ impl Deployment<'_> {
         let inputs = commit.inputs.into_inner();
         self.end(attempt, inputs.unwrap_or_else(PoisonError::into_inner))
             .map(Some)
+    }
+
+    /// Stores the result of a build, and returns its attempt with that result.
+    fn finish(
+        &self,
+        attempt: DeployAttempt,
+        build: &Build,
+        Ended { error, log }: Ended,
+    ) -> Result<DeployAttempt, Error> {
+        let ended_at = Some(now());
+        self.store.client().record_build(Build {
+            ended_at,
+            error: error.clone(),
+            log,
+            ..build.clone()
+        })?;
+        Ok(DeployAttempt {
+            ended_at,
+            error,
+            ..attempt
+        })
     }
 
     /// Any change of the application makes a new deployment.
@@ -267,14 +320,5 @@ impl Deployment<'_> {
         if stored.order == self.follower.order {
             stored.order = None;
         }
-    }
-}
-
-fn ended(attempt: DeployAttempt, Ended { error, log }: Ended) -> DeployAttempt {
-    DeployAttempt {
-        ended_at: Some(now()),
-        error,
-        log,
-        ..attempt
     }
 }

@@ -114,6 +114,8 @@ pub(crate) struct Fetched {
     pub(crate) id: String,
     /// The first line of its message.
     pub(crate) subject: String,
+    /// The name of its author.
+    pub(crate) author: String,
 }
 
 impl Remote {
@@ -285,16 +287,26 @@ impl Remote {
 
     fn describe(&self, revision: &str, clone: &Path) -> Result<Fetched, Error> {
         let commit = format!("{revision}^{{commit}}");
-        let arguments = ["log", "-1", "--format=%H %<(200,trunc)%s", &commit, "--"];
-        let line = self.git(&arguments, Some(Checkout { clone, tree: None }))?;
+        let arguments = [
+            "log",
+            "-1",
+            "--format=%H%n%<(80,trunc)%an%n%<(200,trunc)%s",
+            &commit,
+            "--",
+        ];
+        let output = self.git(&arguments, Some(Checkout { clone, tree: None }))?;
 
-        let (id, subject) = line.split_once(' ').unwrap_or_default();
+        let mut lines = output.splitn(3, '\n');
+        let id = lines.next().unwrap_or_default();
+        let mut next_text =
+            || console::text::printable(&one_line(lines.next().unwrap_or_default()));
         if !is_whole_id(id) {
             return Err(Error::NoCommit(revision.to_owned()));
         }
         Ok(Fetched {
             id: id.to_owned(),
-            subject: console::text::printable(&one_line(subject)),
+            author: next_text(),
+            subject: next_text(),
         })
     }
 

@@ -30,7 +30,7 @@ pub use error::Error;
 pub use git::{Remote, Trust};
 pub use host_keys::add_host_keys;
 pub use key::add_key;
-pub use output::{Ended, one_line, run_logged};
+pub use output::{Ended, Watcher, one_line, run_logged};
 pub use source::Source;
 pub use store::Store;
 pub use workspace::Workspace;

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::error::Error;
 
 /// How much of the end of a deployment's output is kept.
-const LOG_BYTES: usize = 12 << 10;
+const LOG_BYTES: usize = 32 << 10;
 /// Longer lines of that output are broken.
 const LINE_BYTES: u64 = console::text::MAX_CHARS as u64;
 /// How much of an error is quoted in the list of problems.
@@ -41,15 +41,13 @@ impl Ended {
     }
 }
 
+/// Is called once a second with the time for which a deployment has printed nothing, and with the end
+/// of its output. If it returns true, the deployment is interrupted.
+pub type Watcher<'a> = &'a dyn Fn(Duration, &str) -> bool;
+
 /// Runs a `minictl` that deploys. Returns `None` if a signal
 /// has ended it, such as that of a shutdown.
-///
-/// Once a second, `gives_way` is called with the time for which the deployment has printed nothing.
-/// If it returns true, the deployment is interrupted.
-pub fn run_logged(
-    mut command: Command,
-    gives_way: &dyn Fn(Duration) -> bool,
-) -> io::Result<Option<Ended>> {
+pub fn run_logged(mut command: Command, gives_way: Watcher<'_>) -> io::Result<Option<Ended>> {
     let (output, writer) = io::pipe()?;
     command.stdout(writer.try_clone()?).stderr(writer);
     let mut child = command.spawn()?;
@@ -88,7 +86,7 @@ pub fn run_logged(
 
         if !is_cancelled && last_poll.elapsed() >= POLL_INTERVAL {
             last_poll = Instant::now();
-            if gives_way(last_output.elapsed()) {
+            if gives_way(last_output.elapsed(), &String::from_utf8_lossy(&log)) {
                 has_given_way = true;
                 deadline = Instant::now();
             }
@@ -182,7 +180,7 @@ mod tests {
     fn run(script: &str) -> Option<Ended> {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("echo input; {script}")]);
-        run_logged(command, &|_| false).unwrap()
+        run_logged(command, &|_, _| false).unwrap()
     }
 
     #[test]

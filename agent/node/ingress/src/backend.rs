@@ -347,7 +347,7 @@ impl Target {
     }
 }
 
-/// Picks the task for the next attempt. Prefers, in this order: not on probation, untried, ready,
+/// Picks the task for the next attempt. Prefers, in this order: verified, untried, ready,
 /// no recent failed connect, lowest tier, fewest requests. Ties go to the first from `start` on.
 /// A withdrawn task is never picked.
 pub(crate) fn pick<'a>(
@@ -367,7 +367,7 @@ pub(crate) fn pick<'a>(
                 .filter(|backend| !backend.departure.is_withdrawn())
                 .min_by_key(|backend| {
                     (
-                        backend.evidence.is_on_probation(),
+                        backend.evidence.is_unverified(),
                         tried
                             .iter()
                             .filter(|before| Arc::ptr_eq(before, backend))

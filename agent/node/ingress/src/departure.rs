@@ -86,7 +86,7 @@ impl Departure {
     /// Whether it was the last task that served, so that its successor may be waiting for its end.
     pub(crate) fn delays_successor(&self) -> bool {
         self.withdrawal.borrow().is_some_and(|withdrawal| {
-            !withdrawal.successor_serves && since(withdrawal.at) < stop::OVERTIME
+            !withdrawal.successor_serves && since(withdrawal.at) < stop::MAX_EXTENSION
         })
     }
 

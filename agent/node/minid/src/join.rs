@@ -228,8 +228,8 @@ async fn request_from(
 ) -> Result<(IssueReply, TrustBundle), Status> {
     let invalid = |error: identity::IdentityError| Status::internal(error.to_string());
     let anybody = unverified_config().map_err(invalid)?;
-    let stranger = api::connect::tls(address, move || anybody.clone(), server_name());
-    let roots = AuthorityClient::new(stranger)
+    let unauthenticated = api::connect::tls(address, move || anybody.clone(), server_name());
+    let roots = AuthorityClient::new(unauthenticated)
         .get_roots(GetRootsRequest {})
         .await
         .map_err(with_cause)?

@@ -87,7 +87,7 @@ pub(crate) async fn renew(member: &Member, address: &str) -> Result<(), Status> 
         .replace_credential(credential)
         .map_err(Status::internal)?;
 
-    tracing::info!(role = %member.peer().role, until = %member.peer().not_after, "another certificate");
+    tracing::info!(role = %member.peer().role, until = %member.peer().not_after, "renewed the certificate of this node");
     Ok(())
 }
 

@@ -82,7 +82,11 @@ pub(crate) async fn run(daemon: Daemon, member: Member) {
         let reason = status.message();
         match refusal::reason(&status) {
             Reason::Removed => {
-                tracing::error!(address, reason, "this node ends its tasks");
+                tracing::error!(
+                    address,
+                    reason,
+                    "this node was removed, and stops its tasks"
+                );
                 // They were replaced by now, or aren't needed.
                 member.worker().removed();
                 member.set_admission(Admission::Removed);

@@ -56,6 +56,7 @@ impl Ui {
             daemon: api::connect::unix(&options.socket),
             engine: Engine::open(work::config(options)).ok(),
             minictl: minictl(options),
+            key: None,
         });
         tokio::spawn(listener.serve(dashboard, ui.access, key.subscribe()));
         tracing::info!(url, access = ?ui.access, "serving the dashboard");

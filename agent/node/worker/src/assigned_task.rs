@@ -73,10 +73,11 @@ impl AssignedTask {
         if let Some(name) = one_off.and_then(|one_off| one_off.container_name.clone()) {
             return name;
         }
-        format!(
-            "{}.{}",
-            self.task.name(&self.revision.service_name),
-            self.task.id
-        )
+        format!("{}.{}", self.task.name(&self.swarm_service()), self.task.id)
+    }
+
+    /// Returns the name of its service as Swarm spells it, which containers see.
+    pub fn swarm_service(&self) -> String {
+        model::swarm_name(&self.revision.service_name)
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use model::{Hook, StopPolicy};
-use safeguards::stop::{Drain, DrainStep, Loss, OVERTIME, Program, Traffic, page_time};
+use safeguards::stop::{Drain, DrainStep, Loss, MAX_EXTENSION, Program, Traffic, page_time};
 use spec::Timestamp;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -53,7 +53,7 @@ pub(crate) enum StopProgress {
     /// It has this number of open connections.
     Draining(usize),
     /// It gets more than the usual time.
-    Overtime,
+    Extension,
     /// Its work is cut short.
     Lost(Loss),
     /// A `pre_stop` hook has failed.
@@ -126,10 +126,10 @@ impl Stop {
             };
             match drain.next(waited, traffic) {
                 DrainStep::Wait => {}
-                DrainStep::Overtime if plan.terms.allows_overtime => {
-                    self.report(StopProgress::Overtime)
+                DrainStep::Extension if plan.terms.allows_extension => {
+                    self.report(StopProgress::Extension)
                 }
-                DrainStep::Overtime | DrainStep::Signal => {
+                DrainStep::Extension | DrainStep::Signal => {
                     if let Some(loss) = Loss::of_drain(&drain, waited, traffic) {
                         self.report(StopProgress::Lost(loss));
                     }
@@ -170,12 +170,12 @@ impl Stop {
     /// Decides whether the task may still run the time `waited` after its signal, although its
     /// grace period is over, and reports that.
     fn may_go_on(&self, waited: Duration, program: Program) -> bool {
-        let may_go_on = self.plan().terms.allows_overtime
+        let may_go_on = self.plan().terms.allows_extension
             && !self.plan().is_site
-            && program.gets_overtime(self.grace.is_some())
-            && waited < OVERTIME;
+            && program.gets_extension(self.grace.is_some())
+            && waited < MAX_EXTENSION;
         if may_go_on {
-            self.report(StopProgress::Overtime);
+            self.report(StopProgress::Extension);
         } else if let Some(loss) = Loss::of_kill(waited, program) {
             self.report(StopProgress::Lost(loss));
         }

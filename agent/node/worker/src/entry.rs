@@ -144,7 +144,7 @@ impl Entry {
         let status = &mut self.status;
         match progress {
             StopProgress::Draining(flows) => status.message = drain::message(flows),
-            StopProgress::Overtime => status.in_overtime = true,
+            StopProgress::Extension => status.is_extended = true,
             StopProgress::HookFailed(failure) if status.error.is_empty() => {
                 status.set_cause(Cause::CutShort);
                 status.error = failure.to_string();

@@ -4,64 +4,28 @@ use std::path::PathBuf;
 
 use spec::duration::Span;
 
+use super::project::ProjectArgs;
+
 /// Show what 'up' would change
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Example: minictl compose plan
-
-Exit codes: 0 no changes, 2 changes.")]
 pub(crate) struct PlanArgs {
     /// Also remove services that are no longer in the files
     #[arg(long)]
     pub(crate) remove_orphans: bool,
 }
 
-/// List the deployments of a stack
+/// Show what 'up' would change
 #[derive(Debug, clap::Args)]
+#[group(skip)]
 #[command(after_help = "\
-Example: minictl compose history
+Example: minictl plan
 
-The star marks the deployment that runs. 'minictl compose rollback --to NUMBER' returns to a deployment.")]
-pub(crate) struct HistoryArgs {
-    /// Format the output: table, json, or a template such as '{{.Deployment}}'
-    #[arg(long, value_name = "FORMAT")]
-    pub(crate) format: Option<String>,
-}
-
-/// Return a stack to an earlier deployment, with its images and settings
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  minictl compose rollback
-  minictl compose rollback --to 3
-  minictl compose rollback --with-data
-  minictl compose rollback --dry-run
-
-Volumes keep their data unless you add --with-data. Jobs that services wait for, such as migrations, don't run again.
-A repeated rollback has the same target; to undo one, use --to.")]
-pub(crate) struct RollbackArgs {
-    /// Return to the deployment with this number (default: the last earlier one that worked)
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) to: Option<u64>,
+Exit codes: 0 no changes, 2 changes.")]
+pub(crate) struct TopLevelPlan {
     #[command(flatten)]
-    pub(crate) data: DataArgs,
-    /// Wait at most this many seconds for the services to be ready
-    #[arg(long, value_name = "SECONDS")]
-    pub(crate) wait_timeout: Option<u64>,
-}
-
-/// The options with which a rollback returns data.
-#[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct DataArgs {
-    /// Also return the volumes to their snapshots from before the release
-    #[arg(long)]
-    pub(crate) with_data: bool,
-    /// Return the volumes that have a snapshot, even if other data of the stack has none
-    #[arg(long, requires = "with_data")]
-    pub(crate) partial: bool,
-    /// Don't ask before later writes are given up
-    #[arg(short, long)]
-    pub(crate) yes: bool,
+    pub(crate) args: PlanArgs,
+    #[command(flatten, next_help_heading = "Project options")]
+    pub(crate) project: ProjectArgs,
 }
 
 /// Make a stack of a project that runs on a server, with its data and its images
@@ -113,6 +77,9 @@ pub(crate) struct EnvArgs {
     /// Only store the change, for the next deployment
     #[arg(long)]
     pub(crate) no_deploy: bool,
+    /// Accept the variables that deploy keys have set, for a deployment that needs new rights
+    #[arg(long, conflicts_with_all = ["variables", "from", "unset", "no_deploy"])]
+    pub(crate) accept: bool,
 }
 
 /// Set, list or remove the variables that the server holds for an application
@@ -123,7 +90,7 @@ pub(crate) struct TopLevelEnv {
     #[command(flatten)]
     pub(crate) args: EnvArgs,
     #[command(flatten, next_help_heading = "Project options")]
-    pub(crate) project: super::project::ProjectArgs,
+    pub(crate) project: ProjectArgs,
 }
 
 impl EnvArgs {

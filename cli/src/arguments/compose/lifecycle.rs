@@ -145,6 +145,17 @@ pub(crate) struct ScaleArgs {
     pub(crate) numbers: Vec<(String, u64)>,
 }
 
+/// Set the number of replicas of services, until the next 'up'
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+#[command(after_help = "Example: minictl scale shop/web=3 shop/worker=0")]
+pub(crate) struct TopLevelScale {
+    #[command(flatten)]
+    pub(crate) args: ScaleArgs,
+    #[command(flatten, next_help_heading = "Project options")]
+    pub(crate) project: ProjectArgs,
+}
+
 /// Stop and remove the containers and networks of a compose file
 #[derive(Debug, clap::Args)]
 #[group(skip)]

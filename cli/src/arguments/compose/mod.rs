@@ -11,7 +11,7 @@ mod reach;
 use clap::Subcommand;
 
 use containers::{AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, RunArgs};
-use deployments::{AdoptArgs, HistoryArgs, PlanArgs, RollbackArgs};
+use deployments::{AdoptArgs, PlanArgs};
 use images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
 use information::{
     ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs,
@@ -40,15 +40,17 @@ pub(crate) struct ComposeArgs {
 pub(crate) enum ComposeCommand {
     Up(UpArgs),
     Down(DownArgs),
+    // Only `minictl env` leads here.
+    #[command(skip)]
     Env(deployments::EnvArgs),
     Ps(PsArgs),
     Logs(LogsArgs),
     Exec(ExecArgs),
     Run(RunArgs),
     Restart(RestartArgs),
+    #[command(hide = true)]
     Plan(PlanArgs),
-    History(HistoryArgs),
-    Rollback(RollbackArgs),
+
     Adopt(AdoptArgs),
     Stop(StopArgs),
     Start(StartArgs),

@@ -7,7 +7,7 @@ use remote::{FileArgument, Hangup, ProjectFiles, ProjectUse};
 use super::containers::{
     AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs, ProcessArgs, RunArgs,
 };
-use super::deployments::{AdoptArgs, DataArgs, EnvArgs, HistoryArgs, PlanArgs, RollbackArgs};
+use super::deployments::{AdoptArgs, EnvArgs, PlanArgs};
 use super::images::{BuildArgs, ImagesArgs, PullArgs, PushArgs};
 use super::information::{
     ConfigArgs, EventsArgs, LogsArgs, LsArgs, PortArgs, PsArgs, StatsArgs, TopArgs, VersionArgs,
@@ -211,6 +211,7 @@ impl ComposeCommand {
                     from: _,
                     unset: _,
                     no_deploy: _,
+                    accept: _,
                 },
             ) => {
                 let files = ProjectFiles {
@@ -220,17 +221,6 @@ impl ComposeCommand {
                 on_application(files).with_logins()
             }
             Self::Plan(PlanArgs { remove_orphans: _ }) => starting(&[]),
-            Self::History(HistoryArgs { format: _ }) => selecting(),
-            Self::Rollback(RollbackArgs {
-                to: _,
-                data:
-                    DataArgs {
-                        with_data: _,
-                        partial: _,
-                        yes: _,
-                    },
-                wait_timeout: _,
-            }) => selecting().on_hangup(Hangup::Undo),
             Self::Adopt(AdoptArgs {
                 apply: _,
                 undo: _,

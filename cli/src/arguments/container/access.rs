@@ -5,14 +5,18 @@ use std::path::PathBuf;
 use clap::ArgAction;
 use spec::detach::DetachKeys;
 
-/// Run a command in a running container, or in a service of the compose file in this directory
+use crate::arguments::everyday::ApplicationArgs;
+
+/// Run a command in a service, or in a running container
 #[derive(Debug, clap::Args)]
 #[command(
     disable_help_flag = true,
     override_usage = "minictl exec [OPTIONS] CONTAINER COMMAND [ARG...]",
-    after_help = "Example: minictl exec -it web sh"
+    after_help = "Examples:\n  minictl exec -it web sh\n  minictl exec shop/db.1 pg_isready"
 )]
 pub(crate) struct ExecArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Run the command in the background
     #[arg(short, long)]
     pub(crate) detach: bool,
@@ -75,6 +79,8 @@ Examples:
   minictl cp web:/etc/nginx/nginx.conf .
   minictl cp ./site/. web:/usr/share/nginx/html")]
 pub(crate) struct CpArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     #[command(flatten)]
     pub(crate) options: CopyArgs,
     /// CONTAINER:PATH, a path on this host, or -

@@ -1,11 +1,15 @@
 //! The arguments of the verbs that show containers.
 
-/// List containers
+use crate::arguments::everyday::ApplicationArgs;
+
+/// List the containers of this host, or with -p those of an application
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Example: minictl ps -a --filter status=exited --format '{{.Names}}: {{.Status}}'"
 )]
 pub(crate) struct PsArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Show all containers (default: only running ones)
     #[arg(short, long)]
     pub(crate) all: bool,
@@ -33,14 +37,21 @@ pub(crate) struct PsArgs {
     pub(crate) filters: Vec<String>,
 }
 
-/// Show the logs of a container, or of a service of the compose file in this directory
+/// Show the logs of a service, an application or a container
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl logs -f --tail 20 web")]
+#[command(after_help = "\
+Examples:
+  minictl logs -f --tail 20 web
+  minictl logs shop/web
+  minictl logs -p shop")]
 pub(crate) struct LogsArgs {
     #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
+    #[command(flatten)]
     pub(crate) log: LogArgs,
-    /// Name or ID
-    pub(crate) container: String,
+    /// A service, or the name or ID of a container (default with -p: all services)
+    #[arg(required_unless_present = "project_name")]
+    pub(crate) container: Option<String>,
 }
 
 /// The options of `logs` and `compose logs`.
@@ -96,6 +107,8 @@ Without --since, it shows the containers of this host. For the tasks on all node
 With --since, it has a row for each service on each node, the highest peak of memory first. CPU is in percent of one processor.")]
 pub(crate) struct StatsArgs {
     #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
+    #[command(flatten)]
     pub(crate) options: StatsOptions,
     /// Sum up the history since a time (2026-01-02T15:04:05Z) or an age (12h, 7d)
     #[arg(long, value_name = "TIME", conflicts_with_all = ["all", "no_trunc"])]
@@ -130,6 +143,8 @@ pub(crate) struct StatsOptions {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl top web")]
 pub(crate) struct TopArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Name or ID
     pub(crate) container: String,
 }

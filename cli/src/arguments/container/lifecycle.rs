@@ -3,6 +3,7 @@
 use spec::detach::DetachKeys;
 
 use crate::arguments::container::options::{ChangeableLimits, Options};
+use crate::arguments::everyday::ApplicationArgs;
 
 /// Create a container from an image and start it
 #[derive(Debug, clap::Args)]
@@ -60,10 +61,12 @@ pub(crate) struct CreateArgs {
     pub(crate) options: Options,
 }
 
-/// Start stopped containers
+/// Start stopped services or containers
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl start -ai job")]
 pub(crate) struct StartArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Attach to the output, forward signals and exit with the container's exit code
     #[arg(short, long)]
     pub(crate) attach: bool,
@@ -78,10 +81,12 @@ pub(crate) struct StartArgs {
     pub(crate) containers: Vec<String>,
 }
 
-/// Stop running containers
+/// Stop services or running containers
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl stop -t 30 db")]
 pub(crate) struct StopArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Wait this many seconds before killing the container; -1 to wait forever (default: its
     /// --stop-timeout, or 10)
     #[arg(
@@ -97,10 +102,12 @@ pub(crate) struct StopArgs {
     pub(crate) containers: Vec<String>,
 }
 
-/// Restart containers
+/// Restart services or containers
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl restart web")]
+#[command(after_help = "Example: minictl restart shop/web")]
 pub(crate) struct RestartArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Wait this many seconds before killing the container; -1 to wait forever (default: its
     /// --stop-timeout, or 10)
     #[arg(
@@ -120,6 +127,8 @@ pub(crate) struct RestartArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl kill -s HUP web")]
 pub(crate) struct KillArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Send this signal: KILL, SIGHUP, 15
     #[arg(short, long, value_name = "SIGNAL", default_value = "KILL")]
     pub(crate) signal: String,
@@ -132,6 +141,8 @@ pub(crate) struct KillArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl pause web")]
 pub(crate) struct PauseArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     pub(crate) containers: Vec<String>,
@@ -141,6 +152,8 @@ pub(crate) struct PauseArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl unpause web")]
 pub(crate) struct UnpauseArgs {
+    #[command(flatten)]
+    pub(crate) application: ApplicationArgs,
     /// Names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     pub(crate) containers: Vec<String>,

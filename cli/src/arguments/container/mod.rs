@@ -8,6 +8,8 @@ mod reach;
 
 use clap::Subcommand;
 
+use super::everyday::ApplicationArgs;
+
 use access::{AttachArgs, CommitArgs, CpArgs, ExecArgs, ExportArgs};
 use information::{DiffArgs, InspectArgs, LogsArgs, PortArgs, PsArgs, StatsArgs, TopArgs};
 use lifecycle::{
@@ -48,10 +50,35 @@ pub(crate) enum ContainerCommand {
 }
 
 impl ContainerCommand {
+    /// Whether it may turn out to be a command for services.
+    pub(crate) fn may_mean_services(&self) -> bool {
+        self.application().is_some() || !self.service_operands().is_empty()
+    }
+
+    /// Returns the application that `-p` names.
+    pub(crate) fn application(&self) -> Option<&str> {
+        let ApplicationArgs { project_name } = match self {
+            Self::Ls(args) => &args.application,
+            Self::Logs(args) => &args.application,
+            Self::Top(args) => &args.application,
+            Self::Exec(args) => &args.application,
+            Self::Start(args) => &args.application,
+            Self::Stop(args) => &args.application,
+            Self::Restart(args) => &args.application,
+            Self::Kill(args) => &args.application,
+            Self::Pause(args) => &args.application,
+            Self::Unpause(args) => &args.application,
+            Self::Stats(args) => &args.application,
+            Self::Cp(args) => &args.application,
+            _ => return None,
+        };
+        project_name.as_deref()
+    }
+
     /// Returns the names that may also be services of the application in the working directory.
     pub(crate) fn service_operands(&self) -> Vec<&str> {
         let names = match self {
-            Self::Logs(args) => std::slice::from_ref(&args.container),
+            Self::Logs(args) => args.container.as_slice(),
             Self::Top(args) => std::slice::from_ref(&args.container),
             Self::Exec(args) => &args.container_and_command[..1],
             Self::Start(args) if !args.attach && !args.interactive => &args.containers,

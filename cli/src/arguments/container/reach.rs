@@ -28,25 +28,35 @@ impl ContainerCommand {
             Self::Run(args) => args.reach(),
             Self::Create(args) => args.reach(),
             Self::Start(StartArgs {
+                application: _,
                 attach: _,
                 interactive: _,
                 detach_keys: _,
                 containers: _,
             }) => Reach::host().on_hangup(Hangup::Kill),
             Self::Stop(StopArgs {
+                application: _,
                 time: _,
                 containers: _,
             }) => Reach::host(),
             Self::Restart(RestartArgs {
+                application: _,
                 time: _,
                 containers: _,
             }) => Reach::host(),
             Self::Kill(KillArgs {
+                application: _,
                 signal: _,
                 containers: _,
             }) => Reach::host(),
-            Self::Pause(PauseArgs { containers: _ }) => Reach::host(),
-            Self::Unpause(UnpauseArgs { containers: _ }) => Reach::host(),
+            Self::Pause(PauseArgs {
+                application: _,
+                containers: _,
+            }) => Reach::host(),
+            Self::Unpause(UnpauseArgs {
+                application: _,
+                containers: _,
+            }) => Reach::host(),
             Self::Rm(RmArgs {
                 force: _,
                 volumes: _,
@@ -77,6 +87,7 @@ impl ContainerCommand {
                     },
             }) => Reach::host(),
             Self::Ls(PsArgs {
+                application: _,
                 all: _,
                 quiet: _,
                 size: _,
@@ -87,6 +98,7 @@ impl ContainerCommand {
                 filters: _,
             }) => Reach::host(),
             Self::Logs(LogsArgs {
+                application: _,
                 log:
                     LogArgs {
                         follow: _,
@@ -98,6 +110,7 @@ impl ContainerCommand {
                 container: _,
             }) => Reach::host().on_hangup(Hangup::Kill),
             Self::Exec(ExecArgs {
+                application: _,
                 detach: _,
                 interactive: _,
                 tty: _,
@@ -122,6 +135,7 @@ impl ContainerCommand {
                 containers: _,
             }) => Reach::host(),
             Self::Stats(StatsArgs {
+                application: _,
                 options:
                     StatsOptions {
                         all: _,
@@ -136,12 +150,16 @@ impl ContainerCommand {
                 Some(_) => Reach::host_or_cluster(),
                 None => Reach::host().on_hangup(Hangup::Kill),
             },
-            Self::Top(TopArgs { container: _ }) => Reach::host(),
+            Self::Top(TopArgs {
+                application: _,
+                container: _,
+            }) => Reach::host(),
             Self::Port(PortArgs {
                 container: _,
                 port: _,
             }) => Reach::host(),
             Self::Cp(CpArgs {
+                application: _,
                 options,
                 source,
                 target,

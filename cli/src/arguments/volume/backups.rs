@@ -74,7 +74,7 @@ pub(crate) struct VerifyArgs {
     pub(crate) volume: String,
 }
 
-/// Prove the last backup of a volume by starting its service's image on it
+/// Test the last backup of a volume by starting its service's image on it
 ///
 /// The backup is restored into a scratch volume. A copy of the service's container starts on that,
 /// without a network. It must become healthy, and pass the `check` of `drill` in `x-backup`. Then

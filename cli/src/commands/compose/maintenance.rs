@@ -22,14 +22,14 @@ struct Served {
 }
 
 pub(crate) fn perform(command: MaintenanceCommand, invocation: &Invocation) -> Outcome {
-    let (sites, page) = match command {
+    let (mut sites, page) = match command {
         MaintenanceCommand::On { sites, page } => {
             let checked = Maintenance::new(page).map_err(|error| Failure::of(&error))?;
             (sites, Some(checked.page))
         }
         MaintenanceCommand::Off { sites } => (sites, None),
     };
-    let source = source_of(&sites.application, &sites.services, invocation)?;
+    let source = source_of(&sites.application, &mut sites.services, invocation)?;
     let Application::Stack(stack) =
         application::find(&source, IfMissing::FindsNothing, invocation)?
     else {
@@ -58,7 +58,7 @@ pub(crate) fn perform(command: MaintenanceCommand, invocation: &Invocation) -> O
             ))
             .report();
         } else {
-            print(&format!("{name} serves its visitors\n"))?;
+            print(&format!("{name} is out of maintenance\n"))?;
         }
     }
     Ok(code)

@@ -23,6 +23,7 @@ mod list_images;
 mod logs;
 mod ls;
 pub(crate) mod maintenance;
+mod operands;
 mod pause;
 mod plan;
 mod port;
@@ -65,7 +66,7 @@ impl ComposeCommand {
     fn has_dry_run(&self) -> bool {
         match self {
             Self::Up(_) | Self::Create(_) | Self::Down(_) | Self::Pull(_) | Self::Build(_) => true,
-            Self::Stop(_) | Self::Kill(_) | Self::Rm(_) | Self::Rollback(_) => true,
+            Self::Stop(_) | Self::Kill(_) | Self::Rm(_) => true,
             _ => self.changes_nothing(),
         }
     }
@@ -74,7 +75,7 @@ impl ComposeCommand {
         match self {
             Self::Ps(_) | Self::Logs(_) | Self::Port(_) | Self::Top(_) | Self::Stats(_) => true,
             Self::Events(_) | Self::Images(_) | Self::Volumes(_) | Self::Ls(_) => true,
-            Self::Plan(_) | Self::History(_) | Self::Version(_) => true,
+            Self::Plan(_) | Self::Version(_) => true,
             Self::Adopt(args) => !args.apply && !args.undo,
             Self::Config(args) => args.output.is_none(),
             _ => false,
@@ -111,10 +112,11 @@ pub(crate) fn stack_here(invocation: &Invocation) -> Result<Option<String>, Fail
 }
 
 pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome {
+    operands::shorten(&mut args.command, &mut args.project.project_name)?;
     let project = &ProjectSource::new(args.project, &invocation.caller);
     if project.args.dry_run && !args.command.has_dry_run() {
         return Err(Failure::new(
-            "this command can't be simulated, so nothing was done; --dry-run works with up, create, down, stop, kill, rm, rollback, pull and build",
+            "this command can't be simulated, so nothing was done; --dry-run works with up, create, down, stop, kill, rm, pull and build",
         ));
     }
     match &args.command {
@@ -146,7 +148,7 @@ fn with_variables_of_stack(
         return Ok(None);
     };
 
-    let stored = stored_variables(&invocation.client()?, &name, false).map_err(|failure| {
+    let stored = stored_variables(&invocation.client()?, &name).map_err(|failure| {
         failure.with_advice("to go on without the variables of `minictl env`, add --local")
     })?;
     project.with_stored(stored).map(Some)
@@ -174,8 +176,6 @@ fn run_verb(command: ComposeCommand, project: &ProjectSource, invocation: &Invoc
         ComposeCommand::Restart(args) => restart::restart(&args, project, invocation),
         ComposeCommand::Plan(args) => plan::plan(&args, project, invocation),
         ComposeCommand::Env(_) => Err(needs_stack("`env`", project)),
-        ComposeCommand::History(_) => Err(needs_stack("`compose history`", project)),
-        ComposeCommand::Rollback(_) => Err(needs_stack("`compose rollback`", project)),
         ComposeCommand::Adopt(args) => adopt::adopt(&args, project, invocation),
         ComposeCommand::Stop(args) => stop::stop(&args, project, invocation),
         ComposeCommand::Start(args) => start::start(&args, project, invocation),

@@ -1,4 +1,4 @@
-//! `minictl compose plan` for a project.
+//! `minictl plan` for a project.
 
 use std::sync::{Mutex, PoisonError};
 

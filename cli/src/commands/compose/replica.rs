@@ -3,10 +3,12 @@
 use engine::Engine;
 
 use super::application::{self, Application, IfMissing};
-use super::by_name::{is_container, no_such_service};
+use super::by_name::{is_container, no_such_service, qualified};
+use super::operands::require_same;
 use super::source::ProjectSource;
 use super::stack::Stack;
 use crate::arguments::everyday::{ApplicationArgs, ReplicaArgs};
+use crate::commands::stack::name::NO_APPLICATION;
 use crate::failure::Failure;
 use crate::invocation::Invocation;
 
@@ -29,14 +31,20 @@ pub(super) fn find(args: &ReplicaArgs, invocation: &Invocation) -> Result<Replic
         return Ok(Replica::Container(engine.into(), container.id().to_owned()));
     }
 
-    let source = source_of(&args.application, std::slice::from_ref(name), invocation)?;
+    let mut names = [name.clone()];
+    let source = source_of(&args.application, &mut names, invocation)?;
+    let [name] = &names;
+    let index = args
+        .index
+        .or(qualified(&args.name, false, invocation)?.and_then(|one| one.index));
+
     match application::find(&source, IfMissing::FindsNothing, invocation)? {
         Application::Stack(stack) => {
-            let task = stack.running_task(name, args.index)?;
+            let task = stack.running_task(name, index)?;
             Ok(Replica::Task(stack, task))
         }
         Application::Project => {
-            let (opened, container) = source.running(name, args.index, invocation)?;
+            let (opened, container) = source.running(name, index, invocation)?;
             let id = container.id().to_owned();
             Ok(Replica::Container(opened.engine.into(), id))
         }
@@ -44,20 +52,27 @@ pub(super) fn find(args: &ReplicaArgs, invocation: &Invocation) -> Result<Replic
 }
 
 /// Returns the application that was named, or else that in the working directory, whose files must
-/// have these `services`.
+/// have these `services`. Names such as `shop/web` become those in the files.
 pub(super) fn source_of(
     args: &ApplicationArgs,
-    services: &[String],
+    services: &mut [String],
     invocation: &Invocation,
 ) -> Result<ProjectSource, Failure> {
     let caller = &invocation.caller;
-    if let Some(name) = &args.project_name {
-        return Ok(ProjectSource::named(name.clone(), caller));
+    let mut named = args.project_name.clone();
+    for name in &mut *services {
+        if let Some(operand) = qualified(name, args.project_name.is_some(), invocation)? {
+            require_same(&mut named, &operand)?;
+            *name = operand.service;
+        }
+    }
+    if let Some(name) = named {
+        return Ok(ProjectSource::named(name, caller));
     }
 
-    let application = caller.application()?.ok_or_else(|| {
-        Failure::new("there is no compose file here; name the application with -p")
-    })?;
+    let application = caller
+        .application()?
+        .ok_or_else(|| Failure::new(NO_APPLICATION))?;
     let known = &application.services;
     if let Some(name) = services.iter().find(|name| !known.contains(name)) {
         return Err(no_such_service(&application, name));

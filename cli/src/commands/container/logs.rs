@@ -30,13 +30,14 @@ impl LogArgs {
 pub(crate) fn logs(args: LogsArgs, invocation: &Invocation) -> Outcome {
     let options = args.log.options()?;
     let log = &args.log;
+    let container = args.container.unwrap_or_default();
     let engine = invocation.engine()?;
     let mut out = BufWriter::new(io::stdout().lock());
     let mut err = io::stderr().lock();
     let mut written = Ok(());
     engine
         .logs()
-        .read(&args.container, &options, &mut |entry| {
+        .read(&container, &options, &mut |entry| {
             written = match entry.stream {
                 LogStream::Stdout => write_entry(&mut out, entry, log.timestamps, log.follow),
                 LogStream::Stderr => out
@@ -45,7 +46,7 @@ pub(crate) fn logs(args: LogsArgs, invocation: &Invocation) -> Outcome {
             };
             written.is_ok()
         })
-        .map_err(explain(invocation, "logs", &args.container))?;
+        .map_err(explain(invocation, "logs", &container))?;
     written?;
     out.flush()?;
     Ok(0)

@@ -20,17 +20,12 @@ enum ClusterObject {
 /// For each verb of containers, what does the same for a service, a task and a stack. `{}` is the
 /// name that was typed, `{service}` that of the task's service.
 const CLUSTER_COMMANDS: &[(&str, &str, &str, &str)] = &[
-    (
-        "logs",
-        "service logs {}",
-        "service logs {}",
-        "stack logs {}",
-    ),
+    ("logs", "service logs {}", "service logs {}", "logs -p {}"),
     (
         "attach",
         "service logs -f {}",
         "service logs -f {}",
-        "stack logs -f {}",
+        "logs -f -p {}",
     ),
     (
         "exec",
@@ -65,13 +60,13 @@ const CLUSTER_COMMANDS: &[(&str, &str, &str, &str)] = &[
     (
         "inspect",
         "service inspect {}",
-        "task inspect {}",
+        "inspect {}",
         "stack services {}",
     ),
     (
         "port",
         "service inspect --pretty {}",
-        "task inspect {}",
+        "inspect {}",
         "stack services {}",
     ),
     (

@@ -106,8 +106,12 @@ async fn names(client: &Client) -> Result<(Names, u64), Status> {
         let service = service.service.unwrap_or_default();
         names.services.insert(service.id, service.spec.name);
     }
-    let nodes = client.connection().list_nodes(ListNodesRequest {});
-    for node in nodes.await?.nodes {
+    let nodes = match client.connection().list_nodes(ListNodesRequest {}).await {
+        // A deploy key sees no nodes.
+        Err(status) if status.code() == Code::PermissionDenied => Vec::new(),
+        reply => reply?.nodes,
+    };
+    for node in nodes {
         let node = node.node.unwrap_or_default();
         names.nodes.insert(node.id, node.description.hostname);
     }

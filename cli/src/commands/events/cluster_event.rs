@@ -98,6 +98,11 @@ impl Event {
                 of.error.clone(),
             ),
         };
+        let detail = match (event.action.as_str(), noun) {
+            ("", _) | (_, "task") => detail,
+            (action, _) if detail.is_empty() => action.to_owned(),
+            (action, _) => format!("{action}, {detail}"),
+        };
         Some(Event {
             time: time(event, meta, now),
             noun,

@@ -74,7 +74,7 @@ pub(crate) fn deploy(name: &str, invocation: &Invocation) -> Outcome {
 fn with_key(
     name: &str,
     commit: &Commit<'_>,
-    gives_way: &dyn Fn(Duration) -> bool,
+    gives_way: follow::Watcher<'_>,
     sites: &mut Vec<String>,
     invocation: &Invocation,
 ) -> Result<Option<Ended>, Failure> {
@@ -136,7 +136,7 @@ fn command(
     let spec = &commit.follower.spec;
     let key = DeployKey {
         name: DeployKey::name_for_follower(name),
-        stack: name.to_owned(),
+        stacks: vec![name.to_owned()],
         allowances: spec.allowances.clone(),
         quotas: spec.quotas.clone(),
         ..DeployKey::default()

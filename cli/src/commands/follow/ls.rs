@@ -33,6 +33,11 @@ pub(super) fn list(args: &LsArgs, invocation: &Invocation) -> Outcome {
 
     let mut rows = Vec::new();
     for (name, follower) in following.followers {
+        let is_meant = |wanted: &String| *wanted == name || follower.is_preview_of(wanted);
+        if !args.project_name.as_ref().is_none_or(is_meant) {
+            continue;
+        }
+
         let repository = following.repositories.get(&follower.spec.repository);
         let commit = follower.attempt.as_ref().map_or("-", |last| &last.version);
         rows.push(json!({

@@ -6,7 +6,7 @@ mod background;
 pub(crate) mod check;
 pub(crate) mod deploy;
 pub(crate) mod job;
-mod logs;
+
 mod ls;
 pub(crate) mod now;
 mod pause;
@@ -21,7 +21,7 @@ use crate::invocation::Invocation;
 pub(crate) fn perform(command: FollowCommand, invocation: &Invocation) -> Outcome {
     match command {
         FollowCommand::Add(args) => add::add(&args, invocation),
-        FollowCommand::Logs(args) => logs::logs(&args, invocation),
+
         FollowCommand::Ls(args) => ls::list(&args, invocation),
         FollowCommand::Now(args) => now::now(&args, invocation),
         FollowCommand::Pause(args) => pause::set_paused(&args.name, true, invocation),

@@ -3,6 +3,8 @@
 use std::thread::sleep;
 use std::time::{Duration, SystemTime};
 
+use api::v1::operate_follower_request::Verb;
+use api::v1::{GetBuildRequest, OperateFollowerRequest};
 use console::{print_stderr, warn};
 use follow::{Error, Store};
 use model::following::{Follower, Following};
@@ -10,6 +12,7 @@ use orchestrator::following::{Work, due_work};
 
 use super::ls::status;
 use crate::arguments::follow::NowArgs;
+use crate::commands::stack::deployments;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -47,19 +50,20 @@ pub(crate) fn check_and_report(store: &Store, name: &str, request: &Request) -> 
         )));
     }
 
-    let number = store.update(|following| {
-        for (_, follower) in following
-            .followers
-            .iter_mut()
-            .filter(|(other, follower)| is_meant(name, other, follower))
-        {
-            ask(follower, request);
-        }
-        let follower = following.followers.get(name);
-        Ok(follower
-            .ok_or_else(|| Error::NotFollowed(name.to_owned()))?
-            .requested)
-    })?;
+    let operate = |verb: Verb| {
+        store.client().operate_follower(OperateFollowerRequest {
+            name: name.to_owned(),
+            verb: verb.into(),
+            commit: request.commit.clone(),
+            ignores_warnings: request.ignores_warnings,
+        })
+    };
+    let number = operate(if request.is_forced {
+        Verb::Deploy
+    } else {
+        Verb::Check
+    })?
+    .requested;
     let after = wait_for_leader(store, name, number)?;
     let Some(follower) = after.followers.get(name) else {
         print(&format!("{name}: removed with its branch\n"))?;
@@ -78,7 +82,7 @@ pub(crate) fn check_and_report(store: &Store, name: &str, request: &Request) -> 
     }
     // Its error was seen, and it must not be deployed by surprise when it can be.
     if request.commit.is_some() && code != 0 {
-        store.update_follower(name, Follower::forget_failure)?;
+        operate(Verb::ForgetFailure)?;
     }
     for omitted in &follower.omitted {
         warn(&format!("preview {omitted}"));
@@ -99,23 +103,6 @@ fn find<'a>(following: &'a Following, name: &str) -> Result<&'a Follower, Failur
 /// Whether the follower `other` is the one with this `name`, or one of its previews.
 fn is_meant(name: &str, other: &str, follower: &Follower) -> bool {
     other == name || follower.is_preview_of(name)
-}
-
-fn ask(follower: &mut Follower, request: &Request) {
-    if request.is_forced && !follower.makes_previews() {
-        follower.order(request.commit.clone(), request.ignores_warnings);
-        return;
-    }
-
-    follower.request_check();
-    // A commit that waits for its next try gets it now, also if the leader's clock is behind.
-    if let Some(last) = follower
-        .attempt
-        .as_mut()
-        .filter(|last| last.retry_at.is_some())
-    {
-        last.retry_at = last.ended_at;
-    }
 }
 
 /// Waits until the leader has answered the request with this number, and has done all that was due.
@@ -184,7 +171,13 @@ fn report(store: &Store, name: &str, follower: &Follower, before: Option<&Follow
         );
     };
     if before.is_none_or(|before| before.attempt != follower.attempt) {
-        print_stderr(&attempt.log);
+        let history = deployments::list(store.client(), name)?.into_iter();
+        if let Some(id) = history
+            .map(|entry| entry.build_id)
+            .find(|id| !id.is_empty())
+        {
+            print_stderr(&store.client().get_build(GetBuildRequest { id })?.log);
+        }
     }
 
     let commit = &attempt.version;
@@ -195,12 +188,12 @@ fn report(store: &Store, name: &str, follower: &Follower, before: Option<&Follow
         }
         (Some(_), Some(_)) => {
             return Err(Failure::new(format!(
-                "commit {commit:.7} of {name} has failed before it changed anything, and will be tried again; see `minictl follow logs {name}`"
+                "commit {commit:.7} of {name} has failed before it changed anything, and will be tried again; see `minictl deployments -p {name} --log`"
             )));
         }
         (Some(_), None) => {
             return Err(Failure::new(format!(
-                "commit {commit:.7} of {name} has failed; see `minictl follow logs {name}`, then push a fix, or try it again with --force"
+                "commit {commit:.7} of {name} has failed; see `minictl deployments -p {name} --log`, then push a fix, or try it again with --force"
             )));
         }
     }

@@ -176,7 +176,7 @@ fn why_failed(client: &Client, stack: &str, number: u64) -> String {
     match deployment.and_then(|deployment| deployment.error_parts()) {
         Some((_, why)) => why.to_owned(),
         None => {
-            format!("deployment {number} has not succeeded; see `minictl stack history {stack}`")
+            format!("deployment {number} has not succeeded; see `minictl deployments -p {stack}`")
         }
     }
 }

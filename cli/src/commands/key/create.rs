@@ -14,28 +14,35 @@ use crate::commands::cluster::single;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
-/// Create a key that can deploy, inspect and roll back one stack
+/// Create a key with which a colleague or a CI job deploys and operates applications
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl key create ci --stack shop
-  minictl key create ci --stack shop --allow host=shop.example.org --expires 30d
-  minictl key create ci --stack shop --quota tasks=500 --quota memory=16g
-  minictl key create support --stack shop --read-only
+  minictl key create ci -p shop --allow host=shop.example.org --expires 30d
+  minictl key create alice -p shop -p blog --allow option=shell --allow option=tunnel
+  minictl key create support -p shop --read-only
+  minictl key create ci -p shop --quota tasks=500 --quota memory=16g
 
-The key is printed only once. To use it, put it in the environment variable MINI_KEY.
-It may keep using the ports and host names that only its stack serves now.
-By default, the stack may have 50 services, 200 tasks, 10 networks, 20 ports, 200 volumes and
-32m of secrets and configs, and may reserve half of the cluster's memory and CPUs.
-If a deployment needs more, the error lists the missing --allow and --quota options.")]
+The key is printed only once. Its holder puts it in the environment variable MINI_KEY, or logs in to the page of 'minid --ui' with it.
+It may deploy, roll back, restart, scale and stop its applications, run their jobs, and set their variables.
+It may keep using the ports and host names that only they serve now.
+By default, each may have 50 services, 200 tasks, 10 networks, 20 ports, 200 volumes and 32m of secrets and configs, and may reserve half of the cluster's memory and CPUs.
+If a command needs more, the error lists the missing --allow and --quota options.")]
 pub(crate) struct Args {
-    /// Limit the key to this stack, which need not exist yet
-    #[arg(long, value_name = "STACK")]
-    stack: String,
-    /// Allow only commands that change nothing
-    #[arg(long)]
+    /// Let the key reach this application, which need not exist yet; repeat it for several
+    #[arg(
+        short = 'p',
+        long = "project-name",
+        alias = "stack",
+        value_name = "NAME",
+        required = true
+    )]
+    stacks: Vec<String>,
+    /// Allow only commands that change nothing, and show no variables, plans or build logs
+    #[arg(long, conflicts_with_all = ["allow", "quota"])]
     read_only: bool,
-    /// Allow something outside the stack, such as host=NAME, port=8080, secret=NAME or bind=PATH
+    /// Allow more: option=shell (exec, debug, cp), option=tunnel (port-forward), option=run (compose
+    /// run), or something outside the application, such as host=NAME, port=8080 or bind=PATH
     #[arg(long, value_name = "KIND=VALUE")]
     allow: Vec<String>,
     /// Change a quota: services, tasks, networks, ports, volumes, files, memory or cpus
@@ -52,7 +59,7 @@ pub(crate) struct Args {
 pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
     let key = DeployKey {
         name: args.name,
-        stack: args.stack,
+        stacks: args.stacks,
         read_only: args.read_only,
         allowances: args.allow,
         quotas: args.quota.into_iter().collect(),
@@ -84,7 +91,7 @@ pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
 
     if !missing.is_empty() && !args.read_only {
         warn(&format!(
-            "this key can't deploy the stack as it runs now; that needs --allow {}",
+            "this key can't deploy or operate its applications as they run now; that needs --allow {}",
             missing.join(" --allow ")
         ));
     }

@@ -34,7 +34,7 @@ const COLUMNS: Columns = Columns {
     ],
 };
 
-/// List deploy keys
+/// List the deploy keys; with a key, show what that may do
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: minictl key ls")]
 pub(crate) struct Args {
@@ -62,7 +62,7 @@ fn row(key: &DeployKey) -> Value {
     let quotas: Vec<String> = key.quotas.iter().filter_map(quota).collect();
     json!({
         "Name": key.name,
-        "Stack": key.stack,
+        "Stack": key.stacks.join(","),
         "Access": access,
         "Expires": moment_of(Timestamp::from_secs(key.expires_at.as_secs())),
         "CreatedBy": key.creator,

@@ -42,7 +42,7 @@ pub(super) fn show(client: &Client, deployment: &Deployment) -> Result<(), clien
         let stack = &deployment.spec.name;
         let since = deployment.meta.created_at;
         print_stderr(&format!(
-            "From the log of {service} (`minictl stack logs --since {since:.0} {stack}` has all of it):\n"
+            "From the log of {service} (`minictl logs --since {since:.0} -p {stack}` has all of it):\n"
         ));
         for line in excerpt {
             print_stderr(&format!("  {}\n", console::text::printable(line)));

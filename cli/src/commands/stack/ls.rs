@@ -1,9 +1,9 @@
 //! `minictl stack ls`.
 
-use api::v1::{ListStacksRequest, ServiceView, StackView};
+use api::stack_state::StackState;
+use api::v1::{ListStacksRequest, StackView};
 use console::order::natural;
 use jiff::Timestamp;
-use model::{Rollout, RolloutState};
 use serde_json::{Value, json};
 
 use crate::failure::{Outcome, print};
@@ -64,68 +64,17 @@ fn row(view: &StackView) -> Value {
     json!({
         "Name": stack.name,
         "Services": view.services.len(),
-        "State": State::of(view).name(),
+        "State": StackState::of(view).name(),
         "Deployment": stack.deployment,
         "UpdatedAt": ago(updated, Timestamp::now()),
         "ID": stack.id,
     })
 }
 
-/// How a stack is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
-    Removing,
-    Converged,
-    /// Its newest deployment has failed, and all services run as before.
-    RolledBack,
-    Degraded,
-    Converging,
-}
-
-impl State {
-    pub(super) fn of(view: &StackView) -> State {
-        let mut services = view.services.iter();
-        if view.stack.as_ref().is_some_and(|stack| stack.removing) {
-            State::Removing
-        } else if view.converged && view.undone {
-            State::RolledBack
-        } else if view.converged {
-            State::Converged
-        } else if !view.failed {
-            State::Converging
-        } else if services.all(|service| service.converged || runs_as_before(service)) {
-            State::RolledBack
-        } else {
-            State::Degraded
-        }
-    }
-
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            State::Removing => "removing",
-            State::Converged => "converged",
-            State::RolledBack => "rolled back",
-            State::Degraded => "degraded",
-            State::Converging => "converging",
-        }
-    }
-}
-
-/// Whether all that is wrong with a service is that its update was rolled back.
-fn runs_as_before(view: &ServiceView) -> bool {
-    let rollout = view
-        .service
-        .as_ref()
-        .and_then(|service| service.rollout.as_ref());
-    rollout.map(Rollout::state) == Some(RolloutState::RolledBack)
-        && !view.failing
-        && view.problems.is_empty()
-        && view.running >= view.wanted
-}
-
 #[cfg(test)]
 mod tests {
-    use model::{Service, Stack};
+    use api::v1::ServiceView;
+    use model::{Rollout, RolloutState, Service, Stack};
 
     use super::*;
 
@@ -163,12 +112,12 @@ mod tests {
                 services: vec![well.clone(), service],
                 ..StackView::default()
             };
-            assert_eq!(State::of(&view).name(), expected);
+            assert_eq!(StackState::of(&view).name(), expected);
             view.stack = Some(Stack {
                 removing: true,
                 ..Stack::default()
             });
-            assert_eq!(State::of(&view).name(), "removing");
+            assert_eq!(StackState::of(&view).name(), "removing");
         };
         check(returned(2), "rolled back");
         check(returned(1), "degraded");

@@ -5,13 +5,14 @@ pub(crate) mod build;
 pub(crate) mod build_or_pull;
 mod config;
 mod deploy;
+pub(crate) mod deployments;
 pub(crate) mod down;
 mod failure_log;
 pub(crate) mod files;
-pub(crate) mod history;
+
 mod host_objects;
-mod logs;
 mod ls;
+pub(crate) mod name;
 #[cfg(target_os = "linux")]
 pub(crate) mod own_images;
 pub(crate) mod plan;
@@ -35,15 +36,13 @@ use crate::invocation::Invocation;
 pub(crate) enum StackCommand {
     Up(up::Args),
     Deploy(deploy::Args),
-    Plan(plan::Args),
+
     #[command(visible_alias = "list")]
     Ls(ls::Args),
     Ps(ps::Args),
     Services(services::Args),
     Config(config::Args),
-    History(history::Args),
-    Logs(logs::Args),
-    Rollback(rollback::Args),
+
     #[command(visible_aliases = ["rm", "remove"])]
     Down(down::Args),
 }
@@ -54,15 +53,9 @@ impl StackCommand {
         match self {
             Self::Up(args) => args.reach(),
             Self::Deploy(args) => args.up.reach(),
-            Self::Plan(args) => args.reach(),
+
             Self::Config(_) => Reach::no_host(),
-            Self::Ls(_)
-            | Self::Ps(_)
-            | Self::Services(_)
-            | Self::History(_)
-            | Self::Logs(_)
-            | Self::Rollback(_)
-            | Self::Down(_) => Reach::cluster(),
+            Self::Ls(_) | Self::Ps(_) | Self::Services(_) | Self::Down(_) => Reach::cluster(),
         }
     }
 }
@@ -71,14 +64,10 @@ pub(crate) fn perform(command: StackCommand, invocation: &Invocation) -> Outcome
     match command {
         StackCommand::Up(args) => up::up(&args, invocation),
         StackCommand::Deploy(args) => deploy::deploy(args, invocation),
-        StackCommand::Plan(args) => plan::plan(&args, invocation),
         StackCommand::Ls(args) => ls::list(&args, invocation),
         StackCommand::Ps(args) => ps::list(&args, invocation),
         StackCommand::Services(args) => services::list(&args, invocation),
         StackCommand::Config(args) => config::config(&args, invocation),
-        StackCommand::History(args) => history::history(&args, invocation),
-        StackCommand::Logs(args) => logs::logs(&args, invocation),
-        StackCommand::Rollback(args) => rollback::roll_back(&args, invocation),
         StackCommand::Down(args) => down::down(&args, invocation),
     }
 }

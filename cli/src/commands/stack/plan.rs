@@ -1,43 +1,12 @@
-//! `minictl stack plan`.
+//! The text of a plan, for `minictl plan` and `--dry-run`.
 
 use api::v1::planned_change::What;
 use api::v1::{DeployStackReply, PlannedChange};
-
-use super::source::DeployArgs;
-use super::up::show_plan;
-use crate::arguments::reach::Reach;
-use crate::failure::Outcome;
-use crate::invocation::Invocation;
-
-/// Show what 'stack up' would change
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Example: minictl stack plan -c compose.yaml blog
-
-Services of a later wave wait for those of an earlier one. Exit codes: 0 no changes, 2 changes.")]
-pub(crate) struct Args {
-    #[command(flatten)]
-    deploy: DeployArgs,
-}
 
 /// The exit code of a plan that changes something.
 pub(crate) const CHANGES: i32 = 2;
 /// The text of a plan that changes nothing.
 pub(crate) const NO_CHANGES: &str = "nothing would change\n";
-
-impl Args {
-    pub(super) fn reach(&self) -> Reach {
-        let Args { deploy } = self;
-        deploy.reach()
-    }
-}
-
-pub(crate) fn plan(args: &Args, invocation: &Invocation) -> Outcome {
-    let files = args.deploy.load(true, invocation)?;
-    let client = invocation.client()?;
-    let spec = args.deploy.spec(&files, &client, true, invocation)?;
-    show_plan(&client, spec)
-}
 
 /// 0 when nothing changes.
 pub(super) fn exit_code(changes: &[PlannedChange]) -> i32 {

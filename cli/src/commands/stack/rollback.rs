@@ -1,38 +1,36 @@
-//! `minictl stack rollback`.
+//! `minictl rollback`.
 
 use api::v1::RollbackStackRequest;
 use client::Client;
-use console::warn;
+use console::{print_stderr, warn};
 
+use super::name::{self, NameArgs};
 use super::plan::{exit_code, text};
 use super::requests;
+use super::source::stored_variables;
 use super::up::{WaitArgs, follow};
-use crate::arguments::compose::deployments::DataArgs;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::terminal::confirmed;
 
-/// Roll a stack back to an earlier deployment
+/// Return an application to an earlier deployment, with its images and settings
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl stack rollback blog
-  minictl stack rollback --to 3 blog
-  minictl stack rollback --with-data blog
-  minictl stack rollback --dry-run blog
+  minictl rollback
+  minictl rollback -p shop --to 3
+  minictl rollback --with-data
+  minictl rollback --dry-run
 
-'minictl stack history' shows the deployments, and why one did not work.
+'minictl deployments' shows their numbers, and why one did not work.
 Volumes keep their data unless you add --with-data. Jobs that services wait for, such as migrations, don't run again.
 A repeated rollback has the same target; to undo one, use --to. Exit codes are those of 'stack up'.")]
 pub(crate) struct Args {
-    /// Roll back to the deployment with this number (default: the last earlier one that worked)
-    #[arg(
-        long,
-        value_name = "NUMBER",
-        default_value_t = 0,
-        hide_default_value = true
-    )]
-    to: u64,
+    #[command(flatten)]
+    name: NameArgs,
+    /// Return to the deployment with this number (default: the last earlier one that worked)
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
+    to: Option<u64>,
     #[command(flatten)]
     data: DataArgs,
     #[command(flatten)]
@@ -40,30 +38,46 @@ pub(crate) struct Args {
     /// Print what would change, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Name of the stack
-    #[arg(value_name = "STACK")]
-    stack: String,
+}
+
+/// The options with which a rollback returns data.
+#[derive(Debug, Clone, Copy, clap::Args)]
+struct DataArgs {
+    /// Also return the volumes to their snapshots from before the release
+    #[arg(long)]
+    with_data: bool,
+    /// Return the volumes that have a snapshot, even if other data of the stack has none
+    #[arg(long, requires = "with_data")]
+    partial: bool,
+    /// Don't ask before later writes are given up
+    #[arg(short, long)]
+    yes: bool,
 }
 
 pub(crate) fn roll_back(args: &Args, invocation: &Invocation) -> Outcome {
+    let stack = args.name.resolve(invocation)?;
+    let client = name::client(&stack, invocation)?;
+    if client.find_stack(&stack)?.is_none() {
+        return Err(name::not_a_stack(&stack));
+    }
+    if !stored_variables(&client, &stack)?.is_empty() {
+        print_stderr(
+            "The variables of `minictl env` are not rolled back: the next deployment has their stored values again.\n",
+        );
+    }
+
     let request = RollbackStackRequest {
-        stack: args.stack.clone(),
-        to: args.to,
+        stack,
+        to: args.to.unwrap_or_default(),
         plan: args.dry_run,
         with_data: args.data.with_data,
         partial: args.data.partial,
     };
-    roll_back_and_wait(
-        &invocation.client()?,
-        request,
-        args.data,
-        args.wait,
-        invocation,
-    )
+    roll_back_and_wait(&client, request, args.data, args.wait, invocation)
 }
 
 /// Deploys an earlier deployment again and waits for it, or prints the plan for that.
-pub(crate) fn roll_back_and_wait(
+fn roll_back_and_wait(
     client: &Client,
     mut request: RollbackStackRequest,
     data: DataArgs,
@@ -82,7 +96,7 @@ pub(crate) fn roll_back_and_wait(
         let losses: Vec<_> = volumes
             .map(|change| (change.name, change.details.join(", ")))
             .collect();
-        console::print_stderr(&format!("The target is deployment {}\n", plan.rollback_to));
+        print_stderr(&format!("The target is deployment {}\n", plan.rollback_to));
         confirm_losses(&losses, data, invocation)?;
         // Another deployment during the question must not change what was agreed to.
         request.to = request.to.max(plan.rollback_to);
@@ -102,7 +116,7 @@ pub(crate) fn roll_back_and_wait(
 }
 
 /// Says which writes each volume loses, and fails unless the person agrees.
-pub(crate) fn confirm_losses(
+fn confirm_losses(
     losses: &[(String, String)],
     data: DataArgs,
     invocation: &Invocation,

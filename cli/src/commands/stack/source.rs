@@ -153,12 +153,10 @@ impl FileArgs {
 
 /// Returns the variables that the cluster holds for a stack. A host without a cluster has none.
 ///
-/// A key that may not see them may not deploy either, so it goes on without them. Its plan would be
-/// misleading, so `is_plan` adds a warning.
+/// A key that may not see them may neither deploy nor plan, so it goes on without them.
 pub(crate) fn stored_variables(
     client: &Client,
     stack: &str,
-    is_plan: bool,
 ) -> Result<BTreeMap<String, String>, Failure> {
     let request = GetVariablesRequest {
         stack: stack.to_owned(),
@@ -169,11 +167,6 @@ pub(crate) fn stored_variables(
     };
 
     if error.is(Code::PermissionDenied) {
-        if is_plan {
-            warn(&format!(
-                "this key can't read the variables of `minictl env`; if {stack} has any, the plan is made without them"
-            ));
-        }
         return Ok(BTreeMap::new());
     }
     if error.is(Code::FailedPrecondition) && client.host_once()?.state() == State::Inactive {
@@ -224,13 +217,9 @@ impl DeployArgs {
     }
 
     /// Loads the files that the command line names.
-    pub(super) fn load(
-        &self,
-        is_plan: bool,
-        invocation: &Invocation,
-    ) -> Result<StackFiles, Failure> {
+    pub(super) fn load(&self, invocation: &Invocation) -> Result<StackFiles, Failure> {
         let request = self.files.request(&invocation.caller)?;
-        let stored = stored_variables(&invocation.client()?, &request.stack, is_plan)?;
+        let stored = stored_variables(&invocation.client()?, &request.stack)?;
         let request = compose::with_stored(request, stored).map_err(|error| Failure::of(&error))?;
 
         let loaded = load(&request)?;

@@ -77,7 +77,7 @@ impl Args {
 }
 
 pub(crate) fn up(args: &Args, invocation: &Invocation) -> Outcome {
-    let files = args.deploy.load(args.dry_run, invocation)?;
+    let files = args.deploy.load(invocation)?;
     let client = if args.dry_run {
         invocation.client()?
     } else {
@@ -254,7 +254,7 @@ fn advise_on_data(own: &Deployment, history: &[Deployment]) {
     // A rollback that has failed to restore the data is not advised to do just that.
     let target = history.iter().find(|known| Some(known.number) == number);
     if let Some(target) = target.filter(|_| own.restores.is_empty()) {
-        let command = format!("minictl stack rollback {stack} --to {}", target.number);
+        let command = format!("minictl rollback -p {stack} --to {}", target.number);
         if let Some(advice) = release::advice(target.number, &target.snapshots, &command) {
             console::warn(&advice);
         }
@@ -269,7 +269,7 @@ fn advise_on_data(own: &Deployment, history: &[Deployment]) {
         && release::outstanding(&before.snapshots).any(is_restored)
     {
         console::warn(&format!(
-            "`minictl stack rollback {stack} --to {} --with-data` restores the version and the data from before this rollback",
+            "`minictl rollback -p {stack} --to {} --with-data` restores the version and the data from before this rollback",
             before.number
         ));
     }

@@ -1,4 +1,4 @@
-//! `minictl system doctor`: prints the lists of problems of this host and its cluster.
+//! `minictl doctor`: prints the lists of problems of this host and its cluster.
 
 use checkup::Daemon;
 use client::Client;

@@ -1,4 +1,4 @@
-//! `minictl task inspect`.
+//! A task for `minictl inspect`.
 
 use api::v1::{GetServiceRequest, GetTaskRequest, ListTasksRequest, TaskView};
 use client::Client;
@@ -8,30 +8,8 @@ use model::Task;
 use serde_json::{Value, json};
 
 use crate::commands::service::inspect::names;
-use crate::failure::{Failure, Outcome, or_warn};
-use crate::invocation::Invocation;
+use crate::failure::{Failure, or_warn};
 use crate::output::age::moment_of;
-use crate::output::inspect::several;
-
-/// Show details of tasks
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example: minictl task inspect -f '{{.Status.State}}' 3kzq5b8t2m1x")]
-pub(crate) struct Args {
-    /// Format the output: json, or a template such as '{{.Status.State}}'
-    #[arg(short, long, value_name = "FORMAT")]
-    format: Option<String>,
-    /// Names or IDs
-    #[arg(required = true, value_name = "TASK")]
-    tasks: Vec<String>,
-}
-
-/// Prints those that are there; 1 when one is not.
-pub(crate) fn inspect(args: &Args, invocation: &Invocation) -> Outcome {
-    let client = invocation.client()?;
-    several(&args.tasks, args.format.as_deref(), |name| {
-        object_of(&client, name)
-    })
-}
 
 /// The task of this name or id, as JSON.
 pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {

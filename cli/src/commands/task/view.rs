@@ -1,4 +1,4 @@
-//! Tasks as rows of a table: `service ps`, `stack ps`, `node ps` and `task ls` alike.
+//! Tasks as rows of a table: `service ps`, `stack ps` and `node ps` alike.
 
 use api::v1::{ListTasksRequest, TaskView};
 use client::Client;
@@ -133,7 +133,10 @@ fn fits(filters: &[Filter], view: &TaskView) -> bool {
     let task = task(view);
     passes(filters, |key, value| match key {
         "node" => view.node_name == value || task.node_id.starts_with(value),
-        "service" => view.service_name == value || task.service_id.starts_with(value),
+        "service" => {
+            model::swarm_name(&view.service_name) == model::swarm_name(value)
+                || task.service_id.starts_with(value)
+        }
         _ => matches(&task, view, key, value),
     })
 }
@@ -215,7 +218,7 @@ pub(crate) fn current(task: &Task, waiting: &str, node_is_down: bool, now: Times
     }
     let (state, since) = if task.is_live() && task.reserved_until().is_some() {
         ("Reserve".to_owned(), task.status.at)
-    } else if task.is_live() && task.status.in_overtime {
+    } else if task.is_live() && task.status.is_extended {
         ("Finishing".to_owned(), task.status.at)
     } else if let Some(since) = task.draining_since.filter(|_| task.is_live()) {
         ("Draining".to_owned(), since)

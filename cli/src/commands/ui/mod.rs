@@ -5,7 +5,9 @@ mod web;
 
 use std::ffi::OsString;
 
-use dashboard::{Access, Dashboard, Setup};
+use api::v1::ListKeysRequest;
+use client::Endpoint;
+use dashboard::{Access, Dashboard, KeyHolder, Setup};
 
 use crate::arguments::standalone::UiArgs;
 use crate::failure::Outcome;
@@ -32,11 +34,16 @@ pub(crate) fn ui(mut args: UiArgs, invocation: &Invocation) -> Outcome {
         client.host()?;
     }
     let engine = engine?;
-    if !is_local {
+    let mut key = None;
+    if matches!(invocation.endpoint(), Endpoint::Key(_)) {
+        let record = client.list_keys(ListKeysRequest {})?.keys.pop();
+        key = record.map(|record| KeyHolder { record, text: None });
+    } else if !is_local {
         client.host()?;
     }
     let minictl = OsString::from(std::env::current_exe()?);
     let setup = Setup {
+        key,
         daemon: client.channel(),
         engine,
         minictl: [minictl].into_iter().chain(invocation.options()).collect(),

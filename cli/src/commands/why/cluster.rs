@@ -40,10 +40,13 @@ pub(super) fn services(
     tasks.sort_by_key(|view| Reverse(view.task.as_ref().map(|task| task.meta.created_at)));
     let is_service = |view: &ServiceView, name: &str| {
         let service = view.service.as_ref();
-        service.is_some_and(|service| service.spec.name == name || is_id(&service.id, name))
+        service
+            .is_some_and(|service| is_spelled(&service.spec.name, name) || is_id(&service.id, name))
     };
     let is_task = |view: &TaskView| {
-        view.name == name || view.task.as_ref().is_some_and(|task| is_id(&task.id, name))
+        is_spelled(&view.name, name)
+            || view.container_name == name
+            || view.task.as_ref().is_some_and(|task| is_id(&task.id, name))
     };
 
     let mut views = services_of("")?;
@@ -166,8 +169,12 @@ pub(super) fn nodes(client: &Client, name: &str) -> Result<Vec<Report>, Failure>
 fn is_in_files(view: &ServiceView, name: &str) -> bool {
     view.service.as_ref().is_some_and(|service| {
         let stack = service.spec.labels.get(STACK_LABEL);
-        stack.is_some_and(|stack| service.spec.name == format!("{stack}_{name}"))
+        stack.is_some_and(|stack| service.spec.name == model::full_name(stack, name))
     })
+}
+
+fn is_spelled(name: &str, typed: &str) -> bool {
+    name == typed || model::swarm_name(name) == typed
 }
 
 /// IDs are recognized in their short form, as lists show them, or longer.

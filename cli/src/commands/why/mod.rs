@@ -13,7 +13,7 @@ use remote::compose_files;
 use telemetry::{Names, Query};
 
 use crate::arguments::standalone::WhyArgs;
-use crate::commands::compose::by_name::full_name;
+use crate::commands::compose::by_name::subject;
 use crate::commands::compose::stack_here;
 use crate::commands::container::suggest::with_similar_name;
 use crate::failure::{Failure, Outcome, or_warn, print};
@@ -28,8 +28,8 @@ pub(crate) use self::report::Report;
 const LOG_LINES: u64 = 10;
 
 pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
-    let reports = match &args.name {
-        Some(name) => of_name(name, invocation)?,
+    let reports = match subject(&args.application, args.name.clone(), invocation) {
+        Some(name) => of_name(&name, args.name.as_ref().unwrap_or(&name), invocation)?,
         None => of_this_application(invocation)?,
     };
     let texts: Vec<String> = reports.iter().map(Report::to_string).collect();
@@ -45,17 +45,16 @@ pub(crate) fn why(args: &WhyArgs, invocation: &Invocation) -> Outcome {
     Ok(i32::from(!reports.iter().all(Report::is_well)))
 }
 
-/// Reports on whatever has this name.
-fn of_name(name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> {
-    let full_name = full_name(name.to_owned(), invocation);
+/// Reports on whatever has the `full_name` for which `name` was typed.
+fn of_name(full_name: &str, name: &str, invocation: &Invocation) -> Result<Vec<Report>, Failure> {
     // A service of this directory is not the one that another application has with its name.
     let is_service_here = full_name != name;
 
-    let failure = match reports(&full_name, invocation) {
+    let failure = match reports(full_name, invocation) {
         Ok(found) if !found.is_empty() => return Ok(found),
         Ok(_) if is_service_here => {
             let advice = "if it is not deployed yet, run `minictl up -d`";
-            return Err(unknown(&full_name, invocation).with_advice(advice));
+            return Err(unknown(full_name, invocation).with_advice(advice));
         }
         Ok(_) => unknown(name, invocation),
         Err(failure) if is_service_here => return Err(failure),

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use api::v1::watch_event::Object;
+use api::v1::{ListEventsRequest, WatchEvent};
 use client::Client;
-use jiff::{SignedDuration, ZonedDateTime};
+use jiff::{SignedDuration, Timestamp, ZonedDateTime};
 use model::DeploymentOutcome;
 use telemetry::timeline::{self, Deployment, Entry};
 use telemetry::{Names, Query, Resolution, UsageDetail, Window};
@@ -46,6 +48,7 @@ pub(super) fn describe(
 
     let now = ZonedDateTime::now();
     let time = time_range(since, None, DEFAULT_TIME, Resolution::Coarse.retention())?;
+    let start = time.start;
     let window = Window::plotted(time, now.timestamp(), MAX_STEPS);
     let names = Names::Applications(applications.clone());
     let recorded = Recorded::of(invocation)?;
@@ -60,13 +63,18 @@ pub(super) fn describe(
     }
 
     let mut deployments = Vec::new();
+    let mut commands = Vec::new();
     if let Recorded::Cluster(client) = &recorded {
         for application in &applications {
             deployments.extend(of_stack(application, client)?);
         }
+        commands = commands_since(start, &applications, client)?;
     }
 
-    let entries = timeline::entries(&reply, &window, &names, &deployments);
+    let mut entries = timeline::entries(&reply, &window, &names, &deployments);
+    entries.extend(commands);
+    entries.sort_by_key(|entry| entry.time);
+
     Ok(match (&entries[..], since) {
         ([], None) => String::new(),
         ([], Some(_)) if reply.frames().next().is_none() => {
@@ -86,12 +94,61 @@ fn of_stack(name: &str, client: &Client) -> Result<Vec<Deployment>, Failure> {
         time: known.meta.created_at.into(),
         ended: (known.outcome() == DeploymentOutcome::Succeeded)
             .then(|| known.meta.updated_at.into()),
-        reason: known.reason,
+        reason: match known.actor.as_str() {
+            "" => known.reason,
+            actor => format!("{} by {actor}", known.reason),
+        },
         commit: Some(known.spec.commit).filter(|commit| !commit.is_empty()),
         changes: known.changes,
         failure: Some(known.error).filter(|error| !error.is_empty()),
     });
     Ok(deployments.collect())
+}
+
+/// Returns who has restarted, scaled or stopped the services of some applications, and the like.
+fn commands_since(
+    start: Timestamp,
+    applications: &BTreeSet<String>,
+    client: &Client,
+) -> Result<Vec<Entry>, Failure> {
+    let mut request = ListEventsRequest {
+        after_version: 0,
+        since_ms: start.as_millisecond(),
+    };
+    let mut entries = Vec::new();
+    loop {
+        let page = client.list_events(request)?;
+        for record in page.records {
+            request.after_version = record.version;
+            let events = record
+                .events
+                .iter()
+                .filter(|event| event.at_ms >= request.since_ms);
+            entries.extend(events.filter_map(|event| command(event, applications)));
+        }
+        if !page.has_more {
+            return Ok(entries);
+        }
+    }
+}
+
+fn command(event: &WatchEvent, applications: &BTreeSet<String>) -> Option<Entry> {
+    let (application, name) = match event.object.as_ref()? {
+        Object::Service(service) => {
+            let name = service.spec.name.as_str();
+            (name.split('/').next()?, name)
+        }
+        Object::Secret(secret) => {
+            let application = model::variables_owner(&secret.spec.name)?;
+            (application, application)
+        }
+        _ => return None,
+    };
+
+    (!event.action.is_empty() && applications.contains(application)).then(|| Entry {
+        time: spec::Timestamp::from_millis(event.at_ms).into(),
+        text: format!("{name}: {} by {}", event.action, event.actor),
+    })
 }
 
 /// Groups repeated entries. Up to `in_turn` different ones may alternate, as in a crash loop.

@@ -32,6 +32,10 @@ pub(super) enum ValidationError {
     InvalidName,
     #[error("its name is too long: {length} characters; the maximum is {MAX_NAME_LENGTH}")]
     NameTooLong { length: usize },
+    #[error(
+        "service `{other}` has the same name in DNS; choose another name, or remove that service first"
+    )]
+    SameInSwarm { other: String },
     #[error("{what} is {number}; the maximum is {MAX_REPLICAS}")]
     TooManyTasks { what: String, number: u64 },
     #[error("it has no mode; use replicated, global, replicated-job or global-job")]

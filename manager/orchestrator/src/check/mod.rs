@@ -86,7 +86,7 @@ fn check_all(
     spec: &ServiceSpec,
     warnings: &mut Vec<String>,
 ) -> Result<(), ValidationError> {
-    name(&spec.name)?;
+    name(view, spec)?;
     mode(spec)?;
     if spec.is_one_off() {
         return Err(ValidationError::OneOff);
@@ -127,7 +127,13 @@ fn check_all(
     Ok(())
 }
 
-fn name(name: &str) -> Result<(), ValidationError> {
+fn name(view: &View, spec: &ServiceSpec) -> Result<(), ValidationError> {
+    let stack = spec.labels.get(model::STACK_LABEL);
+    let name = match spec.name.split_once('/') {
+        Some((start, short)) if stack.is_some_and(|stack| stack == start) => short,
+        _ => &spec.name,
+    };
+
     let letters = |letter: char| letter.is_ascii_alphanumeric() || "_.-".contains(letter);
     if name.is_empty() {
         return Err(ValidationError::NoName);
@@ -136,10 +142,18 @@ fn name(name: &str) -> Result<(), ValidationError> {
     {
         return Err(ValidationError::InvalidName);
     }
-    if name.len() > MAX_NAME_LENGTH {
-        return Err(ValidationError::NameTooLong { length: name.len() });
+    let length = spec.name.len();
+    if length > MAX_NAME_LENGTH {
+        return Err(ValidationError::NameTooLong { length });
     }
-    Ok(())
+
+    // Both would have the same name in DNS, and the same anonymous volumes.
+    match view.service_spelled(&spec.name) {
+        Some(other) if other.spec.name != spec.name => Err(ValidationError::SameInSwarm {
+            other: other.spec.name.clone(),
+        }),
+        _ => Ok(()),
+    }
 }
 
 fn mode(spec: &ServiceSpec) -> Result<(), ValidationError> {

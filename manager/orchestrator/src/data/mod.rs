@@ -174,7 +174,7 @@ pub(crate) fn spec_of<'a>(view: &'a View, service: &'a Service, task: &Task) -> 
 pub(crate) fn expand(source: &str, service: &Service, slot: u64) -> Option<String> {
     const OF_TASK: &str = "\0";
     let values = TemplateValues {
-        service: (&service.id, &service.spec.name),
+        service: (&service.id, &model::swarm_name(&service.spec.name)),
         task: (OF_TASK, OF_TASK),
         slot: &slot.to_string(),
         node: ("{{.Node.ID}}", "{{.Node.Hostname}}"),

@@ -285,8 +285,9 @@ fn state_on_own_side(view: &View, part: Part<'_>, task: &Task) -> Option<Endpoin
 /// Returns the networks of a service. It has the aliases of all `specs` there.
 fn networks(view: &View, service: &Service, specs: &[&ServiceSpec]) -> Vec<ServiceNetwork> {
     let stack = view.stacks().get(&service.stack_id);
-    let name = &service.spec.name;
-    let within = stack.and_then(|stack| name.strip_prefix(&format!("{}_", stack.name)));
+    let name = model::swarm_name(&service.spec.name);
+    let within = stack.map(|stack| model::short_name(&stack.name, &service.spec.name));
+    let within = within.filter(|short| *short != service.spec.name);
     let mut networks: Vec<ServiceNetwork> = Vec::new();
     for attachment in &service.spec.task.networks {
         let Some(network) = allocator::find_network(view, &attachment.network) else {
@@ -394,9 +395,10 @@ fn hostname(view: &View, service: &Service, task: &Task) -> Option<String> {
         return None;
     }
 
-    let name = format!("{}.{}", task.name(&service.spec.name), task.id);
+    let service_name = model::swarm_name(&service.spec.name);
+    let name = format!("{}.{}", task.name(&service_name), task.id);
     let values = model::template::TemplateValues {
-        service: (&service.id, &service.spec.name),
+        service: (&service.id, &service_name),
         task: (&task.id, &name),
         slot: &match task.slot {
             0 => task.node_id.clone(),

@@ -8,6 +8,7 @@
 #[cfg(test)]
 mod branch_tests;
 mod branches;
+pub mod builds;
 pub mod previews;
 mod problems;
 #[cfg(test)]

@@ -38,10 +38,10 @@ pub fn branch_problems(
         );
         let advice = Advice::text(match attempt.retry_at {
             Some(time) => format!(
-                "see its log with `minictl follow logs {name}`; it is tried again at {time:.0}, or with `minictl follow now {name}`"
+                "see its log with `minictl deployments -p {name} --log`; it is tried again at {time:.0}, or with `minictl follow now {name}`"
             ),
             None => format!(
-                "see its log with `minictl follow logs {name}`; push a fix, or try it again with `minictl follow now --force {name}`"
+                "see its log with `minictl deployments -p {name} --log`; push a fix, or try it again with `minictl follow now --force {name}`"
             ),
         });
         // A broken preview is its author's work in progress, and no reason to wake anybody.

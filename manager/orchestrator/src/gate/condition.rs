@@ -130,8 +130,7 @@ pub(crate) fn find<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Service>> {
 pub(crate) fn short_name<'a>(view: &View, service: &Service, other: &'a str) -> &'a str {
     view.stacks()
         .get(&service.stack_id)
-        .and_then(|stack| other.strip_prefix(stack.name.as_str())?.strip_prefix('_'))
-        .unwrap_or(other)
+        .map_or(other, |stack| model::short_name(&stack.name, other))
 }
 
 /// Why a task that has failed is not restarted; `None` if it is, or if it hasn't failed.

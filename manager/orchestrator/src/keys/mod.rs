@@ -5,6 +5,7 @@
 //! own objects, it may have as many as its *quotas* say.
 
 mod needs;
+mod operations;
 mod ownership;
 mod quotas;
 #[cfg(test)]
@@ -13,12 +14,16 @@ mod tests;
 use std::collections::BTreeMap;
 
 use model::key::Resource;
-use model::{BuildSpec, DeployKey, ProjectFiles, Service, ServiceSpec, StackSpec};
+use model::{BuildSpec, DeployKey, ProjectFiles, StackSpec};
 use spec::Timestamp;
 use store::View;
 
 use crate::author::AUTHOR_LABEL;
 use crate::stack::{self, StackError};
+use operations::MAX_ONE_OFFS;
+pub use operations::{
+    Session, check_inputs, check_run, check_service, check_session, check_start, gained_rights,
+};
 use ownership::{Owner, repository};
 
 /// A refusal also lists the missing allowances of a stack with up to so many objects.
@@ -48,8 +53,14 @@ const KINDS: [&str; 20] = [
     "volume",
 ];
 
-/// How many one-off commands a stack may have before a key can't start another.
-const MAX_ONE_OFFS: usize = 10;
+/// What a key is about to do with an application.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Intent {
+    /// See its state and its logs.
+    Read,
+    /// Change it, or see something that may contain one of its secrets.
+    Change,
+}
 
 /// Why a deploy key can't be created, or may not do something.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,11 +81,16 @@ pub enum KeyError {
     #[error("deploy key `{0}` has expired; create another one with `minictl key create`")]
     Expired(String),
     /// The key with this name can't change anything.
-    #[error("deploy key `{0}` is read-only")]
+    #[error(
+        "deploy key `{0}` is read-only: it can't change anything, or see variables, plans and build logs"
+    )]
     ReadOnly(String),
-    /// The request is not about this stack, which is the key's.
-    #[error("this deploy key is only for stack `{0}`")]
-    OtherStack(String),
+    /// The request is about none of these stacks, which are the key's.
+    #[error("this deploy key is only for stack `{}`; name that with -p", .0.join("` and `"))]
+    OtherStack(Vec<String>),
+    /// A new key has no stack.
+    #[error("a deploy key needs an application; name one with -p")]
+    NoStack,
     /// The allowances that the key lacks, each with an object that needs it.
     #[error("this needs a deploy key that was created with:{}", lines(.0))]
     Missing(BTreeMap<String, String>),
@@ -145,20 +161,31 @@ pub fn create(view: &View, mut key: DeployKey) -> Result<DeployKey, KeyError> {
     {
         return Err(KeyError::Exists(key.name));
     }
-    stack::check_name(view, &key.stack)?;
-    stack::check_overlap(&key.stack, view.stacks().iter().map(|stack| &stack.name))?;
+    if key.stacks.is_empty() {
+        return Err(KeyError::NoStack);
+    }
+    for name in &key.stacks {
+        stack::check_name(view, name)?;
+        let deployed = view.stacks().iter().map(|stack| &stack.name);
+        stack::check_overlap(name, deployed.chain(&key.stacks))?;
+    }
     check_allowances(&key.allowances)?;
+
+    key.stacks.sort();
+    key.stacks.dedup();
     allow_served(view, &mut key);
     Ok(key)
 }
 
 fn allow_served(view: &View, key: &mut DeployKey) {
-    let mut served = missing_now(view, key);
-    served.retain(|allowance| match allowance.strip_prefix("host=") {
-        Some(host) => !Owner::new(view, &key.stack).shares_host(host),
-        None => allowance.starts_with("port=") || allowance.starts_with("registry="),
-    });
-    key.allowances.extend(served);
+    for stack in key.stacks.clone() {
+        let missing = missing(view, key, &running_spec(view, &stack)).into_keys();
+        let served = missing.filter(|allowance| match allowance.strip_prefix("host=") {
+            Some(host) => !Owner::new(view, &stack).shares_host(host),
+            None => allowance.starts_with("port=") || allowance.starts_with("registry="),
+        });
+        key.allowances.extend(served);
+    }
     key.allowances.sort();
     key.allowances.dedup();
 }
@@ -183,15 +210,36 @@ pub fn valid<'a>(view: &'a View, id: &str, now: Timestamp) -> Result<&'a DeployK
     }
 }
 
+/// Whether the stack with this name is one of a key's, or a preview of one.
+pub fn covers(view: &View, key: &DeployKey, stack: &str) -> bool {
+    let follower = view.following().and_then(|all| all.followers.get(stack));
+    let is_meant =
+        |own: &String| own == stack || follower.is_some_and(|one| one.is_preview_of(own));
+    key.stacks.iter().any(is_meant)
+}
+
 /// Checks whether a key may read the stack with this name, or change it.
-pub fn check_stack(key: &DeployKey, stack: &str, changes: bool) -> Result<(), KeyError> {
-    if stack != key.stack {
-        Err(KeyError::OtherStack(key.stack.clone()))
-    } else if changes && key.read_only {
-        Err(KeyError::ReadOnly(key.name.clone()))
-    } else {
-        Ok(())
+pub fn check_stack(
+    view: &View,
+    key: &DeployKey,
+    stack: &str,
+    intent: Intent,
+) -> Result<(), KeyError> {
+    if !covers(view, key, stack) {
+        return Err(KeyError::OtherStack(key.stacks.clone()));
     }
+    match intent {
+        Intent::Read => Ok(()),
+        Intent::Change => check_writer(key),
+    }
+}
+
+/// Refuses a read-only key.
+pub fn check_writer(key: &DeployKey) -> Result<(), KeyError> {
+    if key.read_only {
+        return Err(KeyError::ReadOnly(key.name.clone()));
+    }
+    Ok(())
 }
 
 /// Checks whether a specification stays within what a key allows.
@@ -206,7 +254,7 @@ pub fn check_with_builds(
     spec: &StackSpec,
     builds: &[BuildSpec],
 ) -> Result<(), KeyError> {
-    check_stack(key, &spec.name, false)?;
+    check_stack(view, key, &spec.name, Intent::Change)?;
     if !quotas::builds_are_bounded(spec, builds) {
         return Err(KeyError::LargeBuilds);
     }
@@ -228,7 +276,7 @@ pub(crate) fn check_update(
     mut author: DeployKey,
     spec: &StackSpec,
 ) -> Result<(), KeyError> {
-    if author.name == DeployKey::name_for_follower(&author.stack) {
+    if author.name == DeployKey::name_for_follower(&spec.name) {
         allow_served(view, &mut author);
     }
     check_spec(view, &author, spec)
@@ -283,66 +331,12 @@ fn check_quotas(view: &View, key: &DeployKey, spec: &StackSpec) -> Result<(), Ke
     Err(KeyError::Quotas(exceeded, missing.unwrap_or_default()))
 }
 
-/// Checks whether a key may run the one-off `job`, which has the settings of a `service` of its
-/// stack.
-pub fn check_run(
-    view: &View,
-    key: &DeployKey,
-    service: &ServiceSpec,
-    job: &ServiceSpec,
-) -> Result<(), KeyError> {
-    const ALLOWANCE: &str = "option=run";
-    check_stack(key, &key.stack, true)?;
-    let stack_with = |spec: &ServiceSpec| StackSpec {
-        name: key.stack.clone(),
-        services: vec![spec.clone()],
-        ..StackSpec::default()
-    };
-    check_quotas(view, key, &stack_with(job))?;
-    // Somebody with more rights may have deployed the service.
-    let mut spec = stack_with(service);
-    // The job has the options of the command. Its ports may also lead it to other networks.
-    let mut with_options = service.clone();
-    with_options.endpoint.clone_from(&job.endpoint);
-    with_options.task.container.clone_from(&job.task.container);
-    spec.services.push(with_options);
-    let mut missing = missing(view, key, &spec);
-    if !allows(key, ALLOWANCE) {
-        missing.insert(ALLOWANCE.to_owned(), "`compose run`".to_owned());
-    }
-    if !missing.is_empty() {
-        return Err(KeyError::Missing(missing));
-    }
-    let stack = view.stacks().named(&key.stack).into_iter();
-    let services = stack.flat_map(|stack| view.services_of(&stack.id));
-    if services.filter(|other| other.spec.is_one_off()).count() >= MAX_ONE_OFFS {
-        return Err(KeyError::TooManyOneOffs);
-    }
-    Ok(())
-}
-
-/// Checks whether a key may start or restart services of its stack. Somebody with more rights may
-/// have deployed them.
-pub fn check_start(view: &View, key: &DeployKey, services: &[&Service]) -> Result<(), KeyError> {
-    let spec = StackSpec {
-        name: key.stack.clone(),
-        services: services.iter().map(|known| known.spec.clone()).collect(),
-        ..StackSpec::default()
-    };
-    let missing = missing(view, key, &spec);
-    if missing.is_empty() {
-        Ok(())
-    } else {
-        Err(KeyError::Missing(missing))
-    }
-}
-
 /// Checks whether a key may push an image with this name to the cluster.
 pub fn check_push(view: &View, key: &DeployKey, image: &str) -> Result<(), KeyError> {
-    check_stack(key, &key.stack, true)?;
+    check_writer(key)?;
     let name = repository(image);
     let allowance = format!("push={name}");
-    if Owner::new(view, &key.stack).has_image(&name) || allows(key, &allowance) {
+    if has_image(view, key, &name) || allows(key, &allowance) {
         Ok(())
     } else {
         Err(KeyError::Missing(
@@ -358,19 +352,40 @@ pub fn may_use_image(view: &View, key: &DeployKey, image: &str) -> bool {
     if key.read_only && name.ends_with(ProjectFiles::IMAGE_NAME) {
         return false;
     }
-    Owner::new(view, &key.stack).has_image(&name) || allows(key, &format!("image={name}"))
+    has_image(view, key, &name) || allows(key, &format!("image={name}"))
 }
 
-/// The allowances that a key lacks to deploy the services that its stack has now.
+/// Whether one of a key's stacks owns the images of a repository.
+fn has_image(view: &View, key: &DeployKey, name: &str) -> bool {
+    let followers = view
+        .following()
+        .into_iter()
+        .flat_map(|all| all.followers.keys());
+    let mut stacks = key
+        .stacks
+        .iter()
+        .chain(followers.filter(|stack| covers(view, key, stack)));
+    stacks.any(|stack| Owner::new(view, stack).has_image(name))
+}
+
+/// The allowances that a key lacks to deploy the services that its stacks have now; sorted.
 pub fn missing_now(view: &View, key: &DeployKey) -> Vec<String> {
-    let stack = view.stacks().named(&key.stack).into_iter();
+    let stacks = key.stacks.iter();
+    let all: BTreeMap<String, String> = stacks
+        .flat_map(|stack| missing(view, key, &running_spec(view, stack)))
+        .collect();
+    all.into_keys().collect()
+}
+
+/// Returns the services that a stack has now.
+fn running_spec(view: &View, name: &str) -> StackSpec {
+    let stack = view.stacks().named(name).into_iter();
     let services = stack.flat_map(|stack| view.deployed_services_of(&stack.id));
-    let spec = StackSpec {
-        name: key.stack.clone(),
+    StackSpec {
+        name: name.to_owned(),
         services: services.map(|service| service.spec.clone()).collect(),
         ..StackSpec::default()
-    };
-    missing(view, key, &spec).into_keys().collect()
+    }
 }
 
 /// The allowances that a key lacks to deploy a specification, each with an object that needs it.

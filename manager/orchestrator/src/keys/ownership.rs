@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use model::http::Site;
 use model::image::CLUSTER_PREFIX;
-use model::{MountKind, NodeStorage, STACK_LABEL, ServiceSpec, is_named_after};
+use model::{MountKind, NodeStorage, STACK_LABEL, ServiceSpec, is_named_after, swarm_name};
 use store::View;
 
 pub(super) type Labels = BTreeMap<String, String>;
@@ -29,8 +29,8 @@ impl<'a> Owner<'a> {
     }
 
     pub(super) fn has_service(&self, name: &str) -> bool {
-        let known = self.view.services().named(name);
-        known.map_or(self.is_prefix(name), |object| {
+        let known = self.view.service_spelled(name);
+        known.map_or(self.is_prefix(&swarm_name(name)), |object| {
             Some(&object.stack_id) == self.id
         })
     }
@@ -103,7 +103,7 @@ impl<'a> Owner<'a> {
     pub(super) fn has_container_name(&self, name: &str) -> bool {
         let stacks = self.view.stacks().iter().map(|stack| &stack.name);
         let mut others = stacks
-            .chain(self.view.deploy_keys().iter().map(|key| &key.stack))
+            .chain(self.view.deploy_keys().iter().flat_map(|key| &key.stacks))
             .chain(self.hosts().flat_map(|host| &host.projects));
 
         is_named_after(name, self.name)
@@ -140,7 +140,7 @@ impl<'a> Owner<'a> {
             .iter()
             .map(|volume| volume.name.as_str());
         names
-            .filter(|name| name.rsplitn(3, '.').nth(2) == Some(service))
+            .filter(|name| name.rsplitn(3, '.').nth(2) == Some(&swarm_name(service)))
             .collect()
     }
 
@@ -150,7 +150,7 @@ impl<'a> Owner<'a> {
         let fits =
             |stack: &str| name.starts_with(&format!("{CLUSTER_PREFIX}{}-", stack.to_lowercase()));
         let stacks = self.view.stacks().iter().map(|stack| &stack.name);
-        let mut stacks = stacks.chain(self.view.deploy_keys().iter().map(|key| &key.stack));
+        let mut stacks = stacks.chain(self.view.deploy_keys().iter().flat_map(|key| &key.stacks));
         // With a slash, it could stand in for an image of an organisation on Docker Hub.
         fits(self.name)
             && !name[CLUSTER_PREFIX.len()..].contains('/')

@@ -310,6 +310,7 @@ mod tests {
     /// Deploys a service `web` with a change, and returns the error.
     fn refusal(view: &View, quotas: &[(&str, u64)], change: impl FnOnce(&mut StackSpec)) -> String {
         let key = DeployKey {
+            stacks: vec!["shop".to_owned()],
             quotas: quotas
                 .iter()
                 .map(|(name, amount)| (name.to_string(), *amount))

@@ -91,7 +91,7 @@ fn key(stack: &str, allowances: &str) -> DeployKey {
     DeployKey {
         id: "id".into(),
         name: "new".into(),
-        stack: stack.into(),
+        stacks: vec![stack.into()],
         allowances: allowances.split_whitespace().map(Into::into).collect(),
         expires_at: Timestamp::from_secs(1),
         ..DeployKey::default()

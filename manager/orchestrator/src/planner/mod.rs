@@ -65,7 +65,7 @@ pub enum Outcome {
     /// It was committed.
     Done,
     /// Another change came first.
-    Overtaken,
+    Conflict,
     /// It could not be committed for another reason.
     Failed,
 }
@@ -104,7 +104,7 @@ impl Planner {
         }
         let times = self.refused.entry(key.clone()).or_default();
         *times += 1;
-        if outcome == Outcome::Overtaken && *times == 1 {
+        if outcome == Outcome::Conflict && *times == 1 {
             self.mark_dirty(key);
         } else {
             let pause = MIN_PAUSE * 2_u32.pow((*times).min(10));

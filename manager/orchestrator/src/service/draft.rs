@@ -12,7 +12,7 @@ use super::slots::{
     NodeCondition, condition_and_node, has_ended, has_lease, is_runnable, may_live, node_condition,
     node_name, serves,
 };
-use super::{listening, overtime, revision};
+use super::{extension, listening, revision};
 use crate::Acks;
 use crate::drain::{self, Step, Wait};
 use crate::groups::{self, Group, Hold};
@@ -170,7 +170,7 @@ impl<'a, 'i> Draft<'a, 'i> {
         match step {
             Step::End => {
                 if is_runnable(task) && task.is_live() {
-                    let terms = overtime::terms(self, task, successor.is_some());
+                    let terms = extension::terms(self, task, successor.is_some());
                     self.change(task).stop_terms = Some(terms);
                 }
                 self.end(task, desired, reason);

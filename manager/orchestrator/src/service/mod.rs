@@ -11,7 +11,7 @@
 //! - Before a task that receives requests is stopped, it drains (`drain`). The reason is not stored
 //!   but computed each time. If it no longer applies, the task stays.
 //! - `owners` stops a task with the one whose namespace or volumes it shares.
-//! - `overtime` says which tasks may run on after they were told to stop.
+//! - `extension` says which tasks may run on after they were told to stop.
 //! - [`one_off`] has the jobs of `compose run`.
 //! - `rebalance` moves tasks to new nodes, if that is requested or they all share one.
 //! - `rolling` updates tasks as [`crate::rollout`] decides, and `rollback` returns to an earlier
@@ -32,6 +32,7 @@ mod both_sides;
 mod dependencies;
 mod details;
 mod draft;
+pub(crate) mod extension;
 mod folder_copies;
 mod global;
 mod group_turns;
@@ -40,7 +41,6 @@ pub(crate) mod listening;
 mod members;
 mod migration;
 pub mod one_off;
-pub(crate) mod overtime;
 mod owners;
 pub(crate) mod proof;
 mod rebalance;
@@ -151,7 +151,7 @@ pub fn reconcile(view: &View, service_id: &str, acks: &Acks, now: Timestamp, ids
     for task in slots.tasks() {
         if !slots::is_runnable(task) {
             draft.wait_for_end(task);
-            overtime::review(&mut draft, task);
+            extension::review(&mut draft, task);
         }
     }
 

@@ -59,6 +59,37 @@ pub struct Command {
     pub one_off: OneOff,
 }
 
+impl Command {
+    /// Whether it runs what the service itself runs.
+    pub fn changes_nothing(&self) -> bool {
+        let Command {
+            entrypoint,
+            words,
+            env,
+            user,
+            directory,
+            tty: _,
+            stdin: _,
+            image,
+            labels,
+            mounts,
+            cap_add,
+            cap_drop,
+            ports,
+            one_off: _,
+        } = self;
+
+        entrypoint.is_none()
+            && [user, directory, image].iter().all(|text| text.is_none())
+            && [words, env, cap_add, cap_drop]
+                .iter()
+                .all(|list| list.is_empty())
+            && labels.is_empty()
+            && mounts.is_empty()
+            && ports.is_empty()
+    }
+}
+
 /// Returns the job that runs a command with the settings of a service. `suffix` makes its name
 /// unique.
 pub fn spec(service: &Service, command: Command, suffix: &str) -> ServiceSpec {

@@ -6,7 +6,7 @@ use model::{Cause, TaskState};
 use store::{Change, View};
 
 use super::draft::Draft;
-use super::overtime;
+use super::extension;
 use super::slots::{Slots, has_ended, may_live, serves};
 use crate::plan::Plan;
 
@@ -23,7 +23,7 @@ pub(super) fn carry_on<'a>(draft: &mut Draft<'a, '_>, slots: &Slots<'a>) {
             if task.is_wanted() && serves(view, task) {
                 draft.change(task).draining_since = Some(draft.now);
             }
-            overtime::review(draft, task);
+            extension::review(draft, task);
             draft.end(task, TaskState::Remove, "its service is removed");
         }
         return;

@@ -14,8 +14,8 @@ use spec::Timestamp;
 use store::View;
 
 use super::draft::Draft;
+use super::extension::is_in_background;
 use super::members;
-use super::overtime::is_in_background;
 use super::proof::{self, FailureResponse};
 use super::releases;
 use super::rules::Rules;

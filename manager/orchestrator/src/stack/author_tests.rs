@@ -6,7 +6,7 @@ use model::following::{Follower, Following};
 use model::{Cluster, DeployKey, ServiceSpec};
 use store::Change;
 
-use super::tests::{known, plan, service, stack, succeed, up};
+use super::tests::{known, service, stack, succeed, up};
 use super::{NewImage, StackError, roll_back, roll_back_as, update_images};
 use crate::author::{AuthorGone, set_author};
 use crate::gate::test_cluster::TestCluster;
@@ -24,7 +24,7 @@ fn key(cluster: &TestCluster, name: &str, id: &str) -> DeployKey {
     DeployKey {
         id: id.into(),
         name: name.into(),
-        stack: "shop".into(),
+        stacks: vec!["shop".into()],
         allowances: vec!["network=bridge".into()],
         expires_at: cluster.now + LIFE,
         ..DeployKey::default()
@@ -49,7 +49,7 @@ fn set_keys(cluster: &mut TestCluster, deploy_keys: Vec<DeployKey>) {
 fn deploy_as(cluster: &mut TestCluster, key: Option<&DeployKey>, service: ServiceSpec) {
     let mut spec = stack(vec![service]);
     if let Some(key) = key {
-        set_author(&cluster.state, key, &mut spec);
+        set_author(key, &mut spec);
     }
     up(cluster, &spec);
     succeed(cluster);
@@ -116,21 +116,6 @@ fn a_rollback_gives_no_service_of_a_key_the_rights_of_an_administrator() {
         succeed(&mut cluster);
         assert_ended(&mut cluster, AuthorGone::Revoked("ci".into()));
     }
-}
-
-#[test]
-fn the_plan_of_a_reader_shows_no_new_author() {
-    let mut cluster = TestCluster::new();
-    let ci = key(&cluster, "ci", "1");
-    deploy_as(&mut cluster, Some(&ci), web());
-
-    let reader = DeployKey {
-        read_only: true,
-        ..key(&cluster, "reader", "2")
-    };
-    let mut spec = stack(vec![web()]);
-    set_author(&cluster.state, &reader, &mut spec);
-    assert!(plan(&mut cluster, &spec).unwrap().planned.is_empty());
 }
 
 #[test]

@@ -279,8 +279,7 @@ impl Draft<'_, '_> {
     }
 
     fn summarize(&mut self, service: &str, details: &[String]) {
-        let short = service.strip_prefix(&format!("{}_", self.stack_name));
-        let line = history::summary(short.unwrap_or(service), details);
+        let line = history::summary(model::short_name(&self.stack_name, service), details);
         self.summaries.push(line);
     }
 

@@ -28,7 +28,7 @@ pub enum StackError {
     Busy(String),
     /// Visitors are trying the newest deployment.
     #[error(
-        "deployment {number} of stack {stack} is being watched, and the next one has to wait for its result; `minictl stack rollback {stack}` undoes it now"
+        "deployment {number} of stack {stack} is being watched, and the next one has to wait for its result; `minictl rollback -p {stack}` undoes it now"
     )]
     Watching {
         /// The name of the stack.

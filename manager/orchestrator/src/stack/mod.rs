@@ -53,7 +53,7 @@ pub use plan::{ChangeKind, DeploymentPlan, PlannedChange};
 pub(crate) use records::{edit_snapshots, is_replacing_volumes};
 pub use records::{fallback, rollback_command, rollback_target};
 pub use release::{MemoryUse, Observations, Releases, fit_into, probed_sites, releasing};
-pub use secrets::{Contents, name_secrets};
+pub use secrets::name_secrets;
 pub use selection::keep_existing;
 pub(crate) use validate::{check_name, check_overlap};
 
@@ -273,7 +273,7 @@ fn plan_rollback(
         }
     }
     if let Some(key) = key {
-        crate::author::set_author(view, key, &mut spec);
+        crate::author::set_author(key, &mut spec);
     }
     let mut plan = deploy::run(view, &spec, &origin, &reason, now, ids)?;
     plan.warnings.extend(warnings);

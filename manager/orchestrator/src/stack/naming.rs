@@ -20,12 +20,7 @@ pub(super) fn labelled(spec: &StackSpec) -> StackSpec {
 
 /// Gives the services in an error the names that the stack's file has for them.
 pub(super) fn shortened(error: StackError, stack: &str) -> StackError {
-    let short = |name: String| {
-        let inner = name
-            .strip_prefix(stack)
-            .and_then(|rest| rest.strip_prefix('_'));
-        inner.map_or(name.clone(), str::to_owned)
-    };
+    let short = |name: String| model::short_name(stack, &name).to_owned();
     match error {
         StackError::Cycle(path) => StackError::Cycle(path.into_iter().map(short).collect()),
         error => error,

@@ -1,5 +1,5 @@
 //! The result of a deployment. It is written into the deployment's record once, and `stack up`,
-//! `stack history` and `stack rollback` only read it. A [release](super::release) decides it.
+//! `deployments` and `rollback` only read it. A [release](super::release) decides it.
 
 use model::http::Site;
 use model::release::ReleaseFailure;

@@ -24,7 +24,7 @@ pub(super) fn last_good<'a>(view: &'a View, stack_id: &str) -> Option<&'a Deploy
         .max_by_key(|deployment| deployment.number)
 }
 
-/// Returns the deployment that `stack rollback` restores: the last one before the newest that
+/// Returns the deployment that `rollback` restores: the last one before the newest that
 /// worked. A rollback that is repeated keeps its target.
 pub fn rollback_target<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
     if let Some(number) = newest(view, &stack.id)?.rollback_to {
@@ -47,7 +47,7 @@ pub fn fallback<'a>(view: &'a View, stack: &Stack) -> Option<&'a Deployment> {
 /// Returns the command that rolls back to a deployment.
 pub fn rollback_command(target: &Deployment) -> String {
     format!(
-        "minictl stack rollback {} --to {}",
+        "minictl rollback -p {} --to {}",
         target.spec.name, target.number
     )
 }

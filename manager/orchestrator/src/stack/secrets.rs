@@ -4,9 +4,9 @@
 //! are shown to callers who may not read secrets, and a digest lets them test guesses. So the
 //! managers replace it with a counter: `shop_password-v2`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use model::{MountKind, Secret, SecretSpec, ServiceSpec, StackSpec, http};
+use model::{Secret, SecretSpec, ServiceSpec, StackSpec, http};
 use store::View;
 
 use super::objects::files_of;
@@ -14,32 +14,12 @@ use super::objects::files_of;
 /// The hexadecimal digits that clients append.
 const DIGEST_DIGITS: usize = 10;
 
-/// Whether the caller may learn if a secret has some content.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Contents {
-    /// It may: it could deploy a service that prints the secret.
-    Compared,
-    /// The caller may not learn it. Secrets, files of the project, registry credentials and
-    /// options of volumes that exist count as unchanged.
-    Ignored,
-}
-
 /// Gives the secrets of a deployment the names under which they are stored.
-pub fn name_secrets(view: &View, spec: &mut StackSpec, contents: Contents) {
+pub fn name_secrets(view: &View, spec: &mut StackSpec) {
     let mut own: BTreeMap<&str, BTreeMap<u64, &SecretSpec>> = BTreeMap::new();
     for secret in files_of::<Secret>(view, &spec.name) {
         if let Some((base, version)) = versioned(&secret.spec.name) {
             own.entry(base).or_default().insert(version, &secret.spec);
-        }
-    }
-    let mut in_use = BTreeSet::new();
-    if let Some(stack) = view
-        .stacks()
-        .named(&spec.name)
-        .filter(|_| contents == Contents::Ignored)
-    {
-        for service in view.deployed_services_of(&stack.id) {
-            in_use.extend(references(&mut service.spec.clone()).map(|name| name.clone()));
         }
     }
     let mut renamed = BTreeMap::new();
@@ -47,14 +27,9 @@ pub fn name_secrets(view: &View, spec: &mut StackSpec, contents: Contents) {
     for secret in &mut spec.secrets {
         if let Some(base) = without_digest(&secret.name) {
             let versions = own.get(base).into_iter().flatten();
-            let found = match contents {
-                Contents::Compared => versions
-                    .clone()
-                    .rfind(|(_, known)| known.data == secret.data),
-                Contents::Ignored => versions
-                    .clone()
-                    .max_by_key(|(_, known)| in_use.contains(&known.name)),
-            };
+            let found = versions
+                .clone()
+                .rfind(|(_, known)| known.data == secret.data);
             let name = match found {
                 Some((_, known)) => known.name.clone(),
                 None => {
@@ -68,58 +43,12 @@ pub fn name_secrets(view: &View, spec: &mut StackSpec, contents: Contents) {
             };
             renamed.insert(std::mem::replace(&mut secret.name, name.clone()), name);
         }
-        if let Some(known) = view.secrets().named(&secret.name)
-            && contents == Contents::Ignored
-        {
-            secret.data = known.spec.data.clone();
-        }
     }
     for service in &mut spec.services {
         for name in references(service) {
             if let Some(stored) = renamed.get(name) {
                 name.clone_from(stored);
             }
-        }
-        if contents == Contents::Ignored {
-            service.task.container.registry_auth = None;
-            keep_volume_options(view, service);
-            keep_project_files(view, service);
-        }
-    }
-}
-
-/// Gives the mounts of a service the options that they have now.
-fn keep_volume_options(view: &View, service: &mut ServiceSpec) {
-    let known = view.services().named(&service.name);
-    for old in known
-        .iter()
-        .flat_map(|known| &known.spec.task.container.mounts)
-    {
-        for new in &mut service.task.container.mounts {
-            if new.target == old.target && !new.driver_options.is_empty() {
-                new.driver_options.clone_from(&old.driver_options);
-            }
-        }
-    }
-}
-
-/// Gives the files that a service mounts from its project the contents that they have now. Those of
-/// a new mount get none that could be compared with a volume or an earlier version.
-fn keep_project_files(view: &View, service: &mut ServiceSpec) {
-    let known = view.services().named(&service.name);
-    let before = known.map_or(&[][..], |known| &known.spec.task.container.mounts);
-    for mount in &mut service.task.container.mounts {
-        let is_volume = mount.kind() == MountKind::Volume;
-        let old = before.iter().find(|old| old.source == mount.source);
-        let Some(files) = &mut mount.files else {
-            continue;
-        };
-        if let Some(old) = old.and_then(|old| old.files.as_ref()) {
-            files.content.clone_from(&old.content);
-        } else if is_volume {
-            files.content = None;
-        } else if let Some(content) = &mut files.content {
-            content.checksum.clear();
         }
     }
 }
@@ -180,7 +109,7 @@ mod tests {
     }
 
     /// Returns the name and the content that a requested secret gets beside two stored ones.
-    fn named(requested: SecretSpec, contents: Contents) -> SecretSpec {
+    fn named(requested: SecretSpec) -> SecretSpec {
         let stored = [secret("shop_pw-v1", "old"), secret("shop_pw-v2", "new")].map(|spec| {
             Change::create(Secret {
                 id: spec.name.clone(),
@@ -207,7 +136,7 @@ mod tests {
             secrets: vec![requested],
             ..StackSpec::default()
         };
-        name_secrets(&view, &mut spec, contents);
+        name_secrets(&view, &mut spec);
         let secret = spec.secrets.remove(0);
         assert!(references(&mut spec.services[0]).all(|name| *name == secret.name));
         secret
@@ -215,21 +144,11 @@ mod tests {
 
     #[test]
     fn a_name_says_nothing_about_the_content() {
-        let name = |name, data| named(secret(name, data), Contents::Compared).name;
+        let name = |name, data| named(secret(name, data)).name;
         assert_eq!(name("shop_pw-0123456789", "new"), "shop_pw-v2");
         assert_eq!(name("shop_pw-0123456789", "old"), "shop_pw-v1");
         assert_eq!(name("shop_pw-0123456789", "other"), "shop_pw-v3");
         assert_eq!(name("shop_key-0123456789", "new"), "shop_key-v1");
         assert_eq!(name("shop_key", "new"), "shop_key");
-    }
-
-    #[test]
-    fn a_reader_gets_the_same_plan_for_any_guess() {
-        for name in ["shop_pw-0123456789", "shop_pw-v2"] {
-            for guess in ["old", "new", "other"] {
-                let planned = named(secret(name, guess), Contents::Ignored);
-                assert_eq!(planned, secret("shop_pw-v2", "new"));
-            }
-        }
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn check_unwatched(
 
 /// Refuses an invalid name for a stack, and one that overlaps with the stack of a deploy key.
 pub(crate) fn check_name(view: &View, name: &str) -> Result<(), StackError> {
-    check_overlap(name, view.deploy_keys().iter().map(|key| &key.stack))?;
+    check_overlap(name, view.deploy_keys().iter().flat_map(|key| &key.stacks))?;
     let is_inner = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     let begins = name.starts_with(|first: char| first.is_ascii_alphanumeric());
     if begins && name.chars().all(is_inner) && name.len() <= 63 {

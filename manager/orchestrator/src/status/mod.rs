@@ -10,7 +10,7 @@ use store::View;
 
 use crate::gate::condition;
 use crate::gate::{self, clock};
-use crate::service::overtime::is_in_background;
+use crate::service::extension::is_in_background;
 use crate::service::slots::{self, SlotTasks, Slots, failure};
 use crate::service::{remaining_slots, rerun, runs};
 use crate::sides::Part;

@@ -66,7 +66,7 @@ impl Caller {
     }
 
     /// Whether the caller is unknown: it has no certificate, and is not on a manager's socket.
-    pub(crate) fn is_stranger(&self) -> bool {
+    pub(crate) fn is_unauthenticated(&self) -> bool {
         self.node.is_none() && self.key.is_none() && self.address.is_some()
     }
 
@@ -142,7 +142,7 @@ pub(crate) fn admit(
         return if is_for_people {
             Ok(direct)
         } else {
-            Err(Refusal::Final(not_for_keys(path)))
+            Err(Refusal::Final(not_for_keys()))
         };
     }
 
@@ -166,11 +166,10 @@ pub(crate) fn admit(
 pub(crate) const MAX_ID_LENGTH: usize = 64;
 
 /// The refusal of a request that no deploy key may send.
-pub(crate) fn not_for_keys(path: &str) -> Status {
-    Status::permission_denied(format!(
-        "a deploy key may not call {}: this needs a login on a manager",
-        path.rsplit('/').next().unwrap_or(path)
-    ))
+pub(crate) fn not_for_keys() -> Status {
+    Status::permission_denied(
+        "this command needs an administrator, who runs it on a manager or over ssh; a deploy key can only deploy and operate its applications",
+    )
 }
 
 /// The operation of forwarding, as it is named in a refusal.
@@ -235,7 +234,7 @@ fn check(
         Some((id, role)) => (id.as_str(), *role),
         None if access == Access::Anybody => return Ok(caller),
         None => {
-            let reason = format!("a caller without a certificate may not call {path}");
+            let reason = "this request needs a certificate of the cluster";
             return Err(Refusal::Final(Status::permission_denied(reason)));
         }
     };
@@ -256,7 +255,7 @@ fn check(
         KnownNode::NothingKnown => certified,
     };
 
-    let denied = || Status::permission_denied(format!("a {certified} may not call {path}"));
+    let denied = || Status::permission_denied(format!("a {certified} may not make this request"));
     match access {
         Access::Anybody | Access::Nodes => Ok(caller),
         Access::Nobody => Err(Refusal::Final(denied())),

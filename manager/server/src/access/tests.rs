@@ -243,13 +243,13 @@ fn a_manager_passes_on_for_whom_it_names_and_nobody_else_does() {
     let person = with(&[(metadata::FORWARDED_BY, "m")]);
     let caller = ask_with(&view, &person, manager(), CONTROL).expect("a person at m");
     assert_eq!(caller.node, None);
-    assert!(!caller.is_stranger(), "a config may be large");
+    assert!(!caller.is_unauthenticated(), "a config may be large");
     let joiner = with(&[
         (metadata::FORWARDED_BY, "m"),
         (metadata::CALLER_ADDRESS, "192.0.2.1"),
     ]);
     let caller = ask_with(&view, &joiner, manager(), ISSUE).expect("a joiner at m");
-    assert!(caller.is_stranger());
+    assert!(caller.is_unauthenticated());
     let unknown = with(&[
         (metadata::FORWARDED_BY, "m"),
         (metadata::CALLER_NODE, "w"),

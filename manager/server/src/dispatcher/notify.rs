@@ -110,6 +110,7 @@ fn wake(manager: &Manager, event: &Event) {
         | EventObject::ClusterImage(_)
         | EventObject::Alerting(_)
         | EventObject::Following(_)
+        | EventObject::Build(_)
         | EventObject::DataClaim(_)
         | EventObject::SiteCertificate(_)
         | EventObject::Volume(_)

@@ -59,7 +59,7 @@ pub(super) async fn admit(manager: &Manager, node_id: &str, host: &NodeHost) -> 
                 tracing::warn!(
                     node = node_id,
                     hosts = format!("{other}, {from}"),
-                    "one identity on two hosts: the second one is turned away"
+                    "duplicate node identity: refused the second host"
                 );
             }
             Err(refusal::refuse(
@@ -96,7 +96,7 @@ pub(super) async fn forget(
 
 /// Returns the problem of a node whose clone at this address keeps trying to register.
 pub(super) fn problem(node: &Node, address: &str) -> Problem {
-    let cause = format!("has a clone at {address}, which is turned away");
+    let cause = format!("has a clone at {address}, which is refused");
     let advice = "switch that host off, or run `minictl cluster leave --force` on it";
     Problem::new(node_subject(node), Kind::Membership, cause).with_advice(Advice::text(advice))
 }

@@ -10,9 +10,9 @@ use tonic::{Request, Response, Status, Streaming};
 use super::request::request_id;
 use super::while_leading::while_leading;
 use super::{
-    alerting, certificates, cluster, configs, diagnose, events, following, images, keys, lifecycle,
-    networks, nodes, overview, periodic, secrets, services, stacks, tasks, variables, volumes,
-    watch,
+    alerting, certificates, cluster, configs, diagnose, events, following, history, images, keys,
+    lifecycle, networks, nodes, overview, periodic, secrets, services, stacks, tasks, variables,
+    volumes, watch,
 };
 use crate::backup::scheduled;
 use crate::leader::requests;
@@ -22,6 +22,10 @@ use crate::node_requests::{exec, logs};
 pub(crate) struct Control(pub(crate) Manager);
 
 type Answer<T> = Result<Response<T>, Status>;
+
+fn reply<T>(result: Result<T, Status>) -> Answer<T> {
+    result.map(Response::new)
+}
 
 #[tonic::async_trait]
 impl Service for Control {
@@ -35,18 +39,16 @@ impl Service for Control {
     type DialDockerStream = Self::ExecStream;
 
     async fn get_cluster(&self, _: Request<GetClusterRequest>) -> Answer<ClusterView> {
-        cluster::get(&self.0).await.map(Response::new)
+        reply(cluster::get(&self.0).await)
     }
 
     async fn update_cluster(&self, request: Request<UpdateClusterRequest>) -> Answer<ClusterView> {
         let id = request_id(&request)?;
-        cluster::update(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(cluster::update(&self.0, &id, request.into_inner()).await)
     }
 
     async fn get_join_tokens(&self, _: Request<GetJoinTokensRequest>) -> Answer<JoinTokensReply> {
-        cluster::tokens(&self.0).await.map(Response::new)
+        reply(cluster::tokens(&self.0).await)
     }
 
     async fn rotate_join_token(
@@ -54,18 +56,16 @@ impl Service for Control {
         request: Request<RotateJoinTokenRequest>,
     ) -> Answer<JoinTokensReply> {
         let id = request_id(&request)?;
-        cluster::rotate_token(&self.0, &id, request.get_ref().role())
-            .await
-            .map(Response::new)
+        reply(cluster::rotate_token(&self.0, &id, request.get_ref().role()).await)
     }
 
     async fn get_unlock_key(&self, _: Request<GetUnlockKeyRequest>) -> Answer<UnlockKeyReply> {
-        cluster::unlock_key(&self.0).await.map(Response::new)
+        reply(cluster::unlock_key(&self.0).await)
     }
 
     async fn rotate_root(&self, request: Request<RotateRootRequest>) -> Answer<ClusterView> {
         let id = request_id(&request)?;
-        cluster::rotate_root(&self.0, &id).await.map(Response::new)
+        reply(cluster::rotate_root(&self.0, &id).await)
     }
 
     async fn get_status(&self, _: Request<GetStatusRequest>) -> Answer<StatusReply> {
@@ -82,25 +82,19 @@ impl Service for Control {
         request: Request<CertificatesRequest>,
     ) -> Answer<CertificatesReply> {
         let id = request_id(&request)?;
-        certificates::manage(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(certificates::manage(&self.0, &id, request.into_inner()).await)
     }
 
     async fn count_requests(
         &self,
         request: Request<CountRequestsRequest>,
     ) -> Answer<CountRequestsReply> {
-        requests::count(&self.0, &request.get_ref().stack)
-            .await
-            .map(Response::new)
+        reply(requests::count(&self.0, &request.get_ref().stack).await)
     }
 
     async fn query_history(&self, request: Request<HistoryQuery>) -> Answer<HistoryReply> {
         let query = crate::node_requests::history::decode(request.get_ref())?;
-        crate::node_requests::history::answer(&self.0, &query)
-            .await
-            .map(Response::new)
+        reply(crate::node_requests::history::answer(&self.0, &query).await)
     }
 
     /// An operator may do everything. Deploy keys get their answer from `for_keys`.
@@ -112,13 +106,11 @@ impl Service for Control {
         &self,
         request: Request<CompareFilesRequest>,
     ) -> Answer<CompareFilesReply> {
-        crate::node_requests::files::compare(&self.0, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(crate::node_requests::files::compare(&self.0, request.get_ref()).await)
     }
 
     async fn list_volumes(&self, _: Request<ListVolumesRequest>) -> Answer<ListVolumesReply> {
-        volumes::list(&self.0).await.map(Response::new)
+        reply(volumes::list(&self.0).await)
     }
 
     async fn begin_operation(
@@ -126,38 +118,28 @@ impl Service for Control {
         request: Request<model::VolumeRequest>,
     ) -> Answer<OperationView> {
         let id = request_id(&request)?;
-        volumes::begin(&self.0, &id, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(volumes::begin(&self.0, &id, request.get_ref()).await)
     }
 
     async fn get_operation(&self, request: Request<OperationRequest>) -> Answer<OperationView> {
-        volumes::get(&self.0, &request.get_ref().id)
-            .await
-            .map(Response::new)
+        reply(volumes::get(&self.0, &request.get_ref().id).await)
     }
 
     async fn cancel_operation(&self, request: Request<OperationRequest>) -> Answer<OperationView> {
         let id = request_id(&request)?;
-        volumes::cancel(&self.0, &id, &request.get_ref().id)
-            .await
-            .map(Response::new)
+        reply(volumes::cancel(&self.0, &id, &request.get_ref().id).await)
     }
 
     async fn get_backup_access(
         &self,
         request: Request<model::VolumeRequest>,
     ) -> Answer<model::BackupAccess> {
-        volumes::backup_access(&self.0, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(volumes::backup_access(&self.0, request.into_inner()).await)
     }
 
     async fn create_key(&self, request: Request<CreateKeyRequest>) -> Answer<CreateKeyReply> {
         let id = request_id(&request)?;
-        keys::create(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(keys::create(&self.0, &id, request.into_inner()).await)
     }
 
     async fn list_keys(&self, _: Request<ListKeysRequest>) -> Answer<ListKeysReply> {
@@ -167,59 +149,43 @@ impl Service for Control {
 
     async fn remove_key(&self, request: Request<RemoveKeyRequest>) -> Answer<RemoveKeyReply> {
         let id = request_id(&request)?;
-        keys::remove(&self.0, &id, &request.get_ref().name)
-            .await
-            .map(Response::new)
+        reply(keys::remove(&self.0, &id, &request.get_ref().name).await)
     }
 
     async fn list_nodes(&self, _: Request<ListNodesRequest>) -> Answer<ListNodesReply> {
-        nodes::list(&self.0).await.map(Response::new)
+        reply(nodes::list(&self.0).await)
     }
 
     async fn get_node(&self, request: Request<GetNodeRequest>) -> Answer<NodeReply> {
-        nodes::get(&self.0, &request.get_ref().node)
-            .await
-            .map(Response::new)
+        reply(nodes::get(&self.0, &request.get_ref().node).await)
     }
 
     async fn update_node(&self, request: Request<UpdateNodeRequest>) -> Answer<NodeReply> {
         let id = request_id(&request)?;
-        nodes::update(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(nodes::update(&self.0, &id, request.into_inner()).await)
     }
 
     async fn remove_node(&self, request: Request<RemoveNodeRequest>) -> Answer<RemoveNodeReply> {
         let id = request_id(&request)?;
-        nodes::remove(&self.0, &id, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(nodes::remove(&self.0, &id, request.get_ref()).await)
     }
 
     async fn list_tasks(&self, request: Request<ListTasksRequest>) -> Answer<ListTasksReply> {
-        tasks::list(&self.0, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(tasks::list(&self.0, request.get_ref()).await)
     }
 
     async fn get_task(&self, request: Request<GetTaskRequest>) -> Answer<TaskView> {
-        tasks::get(&self.0, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(tasks::get(&self.0, request.get_ref()).await)
     }
 
     async fn create_service(&self, request: Request<CreateServiceRequest>) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::create(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(services::create(&self.0, &id, request.into_inner()).await)
     }
 
     async fn update_service(&self, request: Request<UpdateServiceRequest>) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::update(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(services::update(&self.0, &id, request.into_inner()).await)
     }
 
     async fn rollback_service(
@@ -227,9 +193,7 @@ impl Service for Control {
         request: Request<RollbackServiceRequest>,
     ) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::roll_back(&self.0, &id, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(services::roll_back(&self.0, &id, request.get_ref()).await)
     }
 
     async fn approve_service(
@@ -237,9 +201,7 @@ impl Service for Control {
         request: Request<ApproveServiceRequest>,
     ) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::approve(&self.0, &id, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(services::approve(&self.0, &id, request.get_ref()).await)
     }
 
     async fn set_maintenance(
@@ -247,38 +209,28 @@ impl Service for Control {
         request: Request<api::v1::SetMaintenanceRequest>,
     ) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::set_maintenance(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(services::set_maintenance(&self.0, &id, request.into_inner()).await)
     }
 
     async fn cancel_service(&self, request: Request<CancelServiceRequest>) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::cancel(&self.0, &id, &request.get_ref().service)
-            .await
-            .map(Response::new)
+        reply(services::cancel(&self.0, &id, &request.get_ref().service).await)
     }
 
     async fn move_service(&self, request: Request<MoveServiceRequest>) -> Answer<ServiceReply> {
         let id = request_id(&request)?;
-        services::move_slot(&self.0, &id, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(services::move_slot(&self.0, &id, request.get_ref()).await)
     }
 
     async fn get_service(&self, request: Request<GetServiceRequest>) -> Answer<ServiceReply> {
-        services::get(&self.0, &request.get_ref().service)
-            .await
-            .map(Response::new)
+        reply(services::get(&self.0, &request.get_ref().service).await)
     }
 
     async fn list_services(
         &self,
         request: Request<ListServicesRequest>,
     ) -> Answer<ListServicesReply> {
-        services::list(&self.0, &request.get_ref().stack)
-            .await
-            .map(Response::new)
+        reply(services::list(&self.0, &request.get_ref().stack).await)
     }
 
     async fn remove_service(
@@ -286,16 +238,12 @@ impl Service for Control {
         request: Request<RemoveServiceRequest>,
     ) -> Answer<RemoveServiceReply> {
         let id = request_id(&request)?;
-        services::remove(&self.0, &id, &request.get_ref().service)
-            .await
-            .map(Response::new)
+        reply(services::remove(&self.0, &id, &request.get_ref().service).await)
     }
 
     async fn deploy_stack(&self, request: Request<DeployStackRequest>) -> Answer<DeployStackReply> {
         let id = request_id(&request)?;
-        stacks::deploy(&self.0, &id, None, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(stacks::deploy(&self.0, &id, None, request.into_inner()).await)
     }
 
     async fn prepare_release(
@@ -303,9 +251,7 @@ impl Service for Control {
         request: Request<PrepareReleaseRequest>,
     ) -> Answer<PrepareReleaseReply> {
         let id = request_id(&request)?;
-        stacks::prepare_release(&self.0, &id, &request.into_inner().stack)
-            .await
-            .map(Response::new)
+        reply(stacks::prepare_release(&self.0, &id, &request.into_inner().stack).await)
     }
 
     async fn rollback_stack(
@@ -313,9 +259,7 @@ impl Service for Control {
         request: Request<RollbackStackRequest>,
     ) -> Answer<DeployStackReply> {
         let id = request_id(&request)?;
-        stacks::roll_back(&self.0, &id, None, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(stacks::roll_back(&self.0, &id, None, request.into_inner()).await)
     }
 
     async fn operate_services(
@@ -323,26 +267,20 @@ impl Service for Control {
         request: Request<OperateServicesRequest>,
     ) -> Answer<StackView> {
         let id = request_id(&request)?;
-        lifecycle::operate(&self.0, &id, None, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(lifecycle::operate(&self.0, &id, None, request.into_inner()).await)
     }
 
     async fn get_stack(&self, request: Request<GetStackRequest>) -> Answer<StackView> {
-        stacks::get(&self.0, &request.get_ref().stack)
-            .await
-            .map(Response::new)
+        reply(stacks::get(&self.0, &request.get_ref().stack).await)
     }
 
     async fn list_stacks(&self, _: Request<ListStacksRequest>) -> Answer<ListStacksReply> {
-        stacks::list(&self.0).await.map(Response::new)
+        reply(stacks::list(&self.0).await)
     }
 
     async fn remove_stack(&self, request: Request<RemoveStackRequest>) -> Answer<RemoveStackReply> {
         let id = request_id(&request)?;
-        stacks::remove(&self.0, &id, &request.get_ref().stack)
-            .await
-            .map(Response::new)
+        reply(stacks::remove(&self.0, &id, &request.get_ref().stack).await)
     }
 
     async fn logs(&self, request: Request<LogsRequest>) -> Answer<Self::LogsStream> {
@@ -351,16 +289,12 @@ impl Service for Control {
     }
 
     async fn list_images(&self, request: Request<ImageRequest>) -> Answer<ListImagesReply> {
-        images::list(&self.0, &request.get_ref().name)
-            .await
-            .map(Response::new)
+        reply(images::list(&self.0, &request.get_ref().name).await)
     }
 
     async fn remove_image(&self, request: Request<ImageRequest>) -> Answer<RemoveImageReply> {
         let id = request_id(&request)?;
-        images::remove(&self.0, &id, &request.get_ref().name)
-            .await
-            .map(Response::new)
+        reply(images::remove(&self.0, &id, &request.get_ref().name).await)
     }
 
     async fn exec(&self, request: Request<Streaming<ExecInput>>) -> Answer<Self::ExecStream> {
@@ -393,26 +327,20 @@ impl Service for Control {
 
     async fn create_secret(&self, request: Request<CreateSecretRequest>) -> Answer<SecretReply> {
         let id = request_id(&request)?;
-        secrets::create(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(secrets::create(&self.0, &id, request.into_inner()).await)
     }
 
     async fn update_secret(&self, request: Request<UpdateFileRequest>) -> Answer<SecretReply> {
         let id = request_id(&request)?;
-        secrets::update(&self.0, &id, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(secrets::update(&self.0, &id, request.get_ref()).await)
     }
 
     async fn get_secret(&self, request: Request<GetSecretRequest>) -> Answer<SecretReply> {
-        secrets::get(&self.0, &request.get_ref().secret)
-            .await
-            .map(Response::new)
+        reply(secrets::get(&self.0, &request.get_ref().secret).await)
     }
 
     async fn list_secrets(&self, _: Request<ListSecretsRequest>) -> Answer<ListSecretsReply> {
-        secrets::list(&self.0).await.map(Response::new)
+        reply(secrets::list(&self.0).await)
     }
 
     async fn remove_secret(
@@ -420,26 +348,20 @@ impl Service for Control {
         request: Request<RemoveSecretRequest>,
     ) -> Answer<RemoveSecretReply> {
         let id = request_id(&request)?;
-        secrets::remove(&self.0, &id, &request.get_ref().secret)
-            .await
-            .map(Response::new)
+        reply(secrets::remove(&self.0, &id, &request.get_ref().secret).await)
     }
 
     async fn create_network(&self, request: Request<CreateNetworkRequest>) -> Answer<NetworkReply> {
         let id = request_id(&request)?;
-        networks::create(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(networks::create(&self.0, &id, request.into_inner()).await)
     }
 
     async fn get_network(&self, request: Request<GetNetworkRequest>) -> Answer<NetworkReply> {
-        networks::get(&self.0, &request.get_ref().network)
-            .await
-            .map(Response::new)
+        reply(networks::get(&self.0, &request.get_ref().network).await)
     }
 
     async fn list_networks(&self, _: Request<ListNetworksRequest>) -> Answer<ListNetworksReply> {
-        networks::list(&self.0).await.map(Response::new)
+        reply(networks::list(&self.0).await)
     }
 
     async fn remove_network(
@@ -447,33 +369,25 @@ impl Service for Control {
         request: Request<RemoveNetworkRequest>,
     ) -> Answer<RemoveNetworkReply> {
         let id = request_id(&request)?;
-        networks::remove(&self.0, &id, &request.get_ref().network)
-            .await
-            .map(Response::new)
+        reply(networks::remove(&self.0, &id, &request.get_ref().network).await)
     }
 
     async fn create_config(&self, request: Request<CreateConfigRequest>) -> Answer<ConfigReply> {
         let id = request_id(&request)?;
-        configs::create(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(configs::create(&self.0, &id, request.into_inner()).await)
     }
 
     async fn update_config(&self, request: Request<UpdateFileRequest>) -> Answer<ConfigReply> {
         let id = request_id(&request)?;
-        configs::update(&self.0, &id, request.get_ref())
-            .await
-            .map(Response::new)
+        reply(configs::update(&self.0, &id, request.get_ref()).await)
     }
 
     async fn get_config(&self, request: Request<GetConfigRequest>) -> Answer<ConfigReply> {
-        configs::get(&self.0, &request.get_ref().config)
-            .await
-            .map(Response::new)
+        reply(configs::get(&self.0, &request.get_ref().config).await)
     }
 
     async fn list_configs(&self, _: Request<ListConfigsRequest>) -> Answer<ListConfigsReply> {
-        configs::list(&self.0).await.map(Response::new)
+        reply(configs::list(&self.0).await)
     }
 
     async fn remove_config(
@@ -481,9 +395,7 @@ impl Service for Control {
         request: Request<RemoveConfigRequest>,
     ) -> Answer<RemoveConfigReply> {
         let id = request_id(&request)?;
-        configs::remove(&self.0, &id, &request.get_ref().config)
-            .await
-            .map(Response::new)
+        reply(configs::remove(&self.0, &id, &request.get_ref().config).await)
     }
 
     async fn watch_overview(
@@ -495,9 +407,7 @@ impl Service for Control {
     }
 
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Answer<ListEventsReply> {
-        events::list(&self.0, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(events::list(&self.0, request.into_inner()).await)
     }
 
     async fn list_problems(&self, request: Request<ListProblemsRequest>) -> Answer<ProblemList> {
@@ -527,18 +437,18 @@ impl Service for Control {
         &self,
         _: Request<ListClusterBackupsRequest>,
     ) -> Answer<ListClusterBackupsReply> {
-        scheduled::list(&self.0).await.map(Response::new)
+        reply(scheduled::list(&self.0).await)
     }
 
     async fn list_periodic_jobs(
         &self,
         _: Request<ListPeriodicJobsRequest>,
     ) -> Answer<ListPeriodicJobsReply> {
-        periodic::list(&self.0).await.map(Response::new)
+        reply(periodic::list(&self.0).await)
     }
 
     async fn get_alerting(&self, _: Request<GetAlertingRequest>) -> Answer<model::Alerting> {
-        alerting::get(&self.0).await.map(Response::new)
+        reply(alerting::get(&self.0).await)
     }
 
     async fn update_alerting(
@@ -546,24 +456,22 @@ impl Service for Control {
         request: Request<model::Alerting>,
     ) -> Answer<UpdateAlertingReply> {
         let id = request_id(&request)?;
-        alerting::update(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(alerting::update(&self.0, &id, request.into_inner()).await)
     }
 
     async fn get_variables(&self, request: Request<GetVariablesRequest>) -> Answer<Variables> {
-        variables::get(&self.0, &request).await.map(Response::new)
+        reply(variables::get(&self.0, &request).await)
     }
 
     async fn set_variables(
         &self,
         request: Request<SetVariablesRequest>,
     ) -> Answer<SetVariablesReply> {
-        variables::set(&self.0, &request).await.map(Response::new)
+        reply(variables::set(&self.0, &request, None).await)
     }
 
     async fn get_following(&self, _: Request<GetFollowingRequest>) -> Answer<model::Following> {
-        following::get(&self.0).await.map(Response::new)
+        reply(following::get(&self.0).await)
     }
 
     async fn update_following(
@@ -571,9 +479,29 @@ impl Service for Control {
         request: Request<model::Following>,
     ) -> Answer<UpdateFollowingReply> {
         let id = request_id(&request)?;
-        following::update(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(following::update(&self.0, &id, request.into_inner()).await)
+    }
+
+    async fn operate_follower(
+        &self,
+        request: Request<OperateFollowerRequest>,
+    ) -> Answer<OperateFollowerReply> {
+        reply(following::operate(&self.0, &request).await)
+    }
+
+    async fn record_build(&self, request: Request<model::Build>) -> Answer<RecordBuildReply> {
+        reply(history::record_build(&self.0, &request).await)
+    }
+
+    async fn get_build(&self, request: Request<GetBuildRequest>) -> Answer<model::Build> {
+        reply(history::build(&self.0, &request.get_ref().id).await)
+    }
+
+    async fn list_deployments(
+        &self,
+        request: Request<ListDeploymentsRequest>,
+    ) -> Answer<ListDeploymentsReply> {
+        reply(history::list(&self.0, &request.get_ref().stack).await)
     }
 
     async fn update_images(
@@ -581,15 +509,11 @@ impl Service for Control {
         request: Request<UpdateImagesRequest>,
     ) -> Answer<DeployStackReply> {
         let id = request_id(&request)?;
-        stacks::update_images(&self.0, &id, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(stacks::update_images(&self.0, &id, request.into_inner()).await)
     }
 
     async fn get_details(&self, request: Request<SubjectRef>) -> Answer<Details> {
-        overview::details(&self.0, request.into_inner())
-            .await
-            .map(Response::new)
+        reply(overview::details(&self.0, request.into_inner(), overview::Audience::Operator).await)
     }
 
     async fn watch(&self, request: Request<WatchRequest>) -> Answer<Self::WatchStream> {

@@ -347,7 +347,7 @@ impl Dispatcher {
             let reason = status.message();
             let is_news = self.0.sessions().refuse(node_id, reason);
             if is_news {
-                tracing::warn!(node = node_id, reason, "a node is turned away");
+                tracing::warn!(node = node_id, reason, "refused a node");
             }
         }
         noted

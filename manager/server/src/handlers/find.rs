@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Node, Task};
+use model::{Node, Service, Task};
 use orchestrator::endpoints;
 use store::{Stored, Table, View};
 use tonic::Status;
@@ -30,6 +30,22 @@ pub(crate) fn find<'a, T: Stored>(
             "{noun} ID {name_or_id} is ambiguous; use more characters"
         ))),
     }
+}
+
+/// The service that a word stands for. Its name may be in Swarm's spelling.
+pub(crate) fn find_service<'a>(
+    view: &'a View,
+    name_or_id: &str,
+) -> Result<&'a Arc<Service>, Status> {
+    match service_by_name(view, name_or_id) {
+        Some(service) => Ok(service),
+        None => find(view.services(), name_or_id),
+    }
+}
+
+/// The service whose whole ID that is, or whose name in any spelling.
+pub(crate) fn service_by_name<'a>(view: &'a View, name_or_id: &str) -> Option<&'a Arc<Service>> {
+    by_name(view.services(), name_or_id).or_else(|| view.service_spelled(name_or_id))
 }
 
 /// The object with exactly this name, which a request has just created or changed. Unlike with
@@ -73,7 +89,7 @@ fn tasks_of_container<'a>(view: &'a View, name_or_id: &str) -> Option<Vec<&'a Ar
 /// service.
 fn tasks_in_slot<'a>(view: &'a View, name_or_id: &str) -> Option<Vec<&'a Arc<Task>>> {
     let (service, place) = name_or_id.rsplit_once('.')?;
-    let service = view.services().named(service)?;
+    let service = view.service_spelled(service)?;
     let is_it = |task: &&Arc<Task>| {
         let node = view.nodes().get(&task.node_id);
         let host = node.map_or("", |node| node.description.hostname.as_str());

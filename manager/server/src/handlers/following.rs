@@ -1,20 +1,22 @@
 //! Stores the branches and tags that the cluster follows. `minictl` checks and deploys them.
 
-use api::v1::UpdateFollowingReply;
+use api::v1::operate_follower_request::Verb;
+use api::v1::{OperateFollowerReply, OperateFollowerRequest, UpdateFollowingReply};
 use diagnosis::{Problem, Subject};
 use model::Service;
-use model::following::Following;
+use model::following::{Follower, Following};
 use orchestrator::author::author_of;
 use orchestrator::data::unused_volumes;
 use orchestrator::following::{
-    author_problem, base_image_notice, branch_problems, left_over, tag_problems,
+    author_problem, base_image_notice, branch_problems, builds, left_over, tag_problems,
 };
 use spec::Timestamp;
 use store::{Change, View};
-use tonic::Status;
+use tonic::{Request, Status};
 
-use super::request::check_size;
+use super::request::{check_size, request_id};
 use super::subject::service_subject;
+use crate::actor;
 use crate::manager::Manager;
 
 pub(super) async fn get(manager: &Manager) -> Result<Following, Status> {
@@ -30,7 +32,7 @@ pub(super) async fn update(
 ) -> Result<UpdateFollowingReply, Status> {
     new.id = manager.cluster_id().to_owned();
     let build = |view: &View| {
-        let changes = vec![match view.following() {
+        let mut changes = vec![match view.following() {
             None => Change::create(new.clone()),
             Some(old) if old.meta.version == new.meta.version => Change::update(new.clone()),
             Some(_) => {
@@ -39,11 +41,69 @@ pub(super) async fn update(
                 ));
             }
         }];
+        changes.extend(builds::remove_unfollowed(view, &new));
         check_size("the list of followed branches", &changes).map(|()| changes)
     };
 
     manager.change(request_id, build).await?;
     Ok(UpdateFollowingReply {})
+}
+
+pub(super) async fn operate(
+    manager: &Manager,
+    request: &Request<OperateFollowerRequest>,
+) -> Result<OperateFollowerReply, Status> {
+    let id = request_id(request)?;
+    let request = request.get_ref();
+    let name = &request.name;
+    let verb = Verb::try_from(request.verb)
+        .map_err(|_| Status::invalid_argument("this manager doesn't know the operation"))?;
+    if request
+        .commit
+        .as_deref()
+        .is_some_and(|commit| !Follower::is_revision(commit))
+    {
+        return Err(Status::invalid_argument(
+            "use the ID of a commit, or the name of a tag",
+        ));
+    }
+    let not_followed =
+        || Status::not_found(format!("{name} follows no branch; see `minictl follow ls`"));
+
+    let plan = |view: &View| {
+        let stored = view
+            .following()
+            .filter(|all| all.followers.contains_key(name));
+        let mut following = Following::clone(stored.ok_or_else(not_followed)?);
+        for (other, follower) in &mut following.followers {
+            let checks = matches!(verb, Verb::Check | Verb::Deploy);
+            if other == name || (checks && follower.is_preview_of(name)) {
+                apply(verb, request, follower);
+            }
+        }
+        Ok(vec![Change::update(following)])
+    };
+    manager.change(&id, plan).await?;
+
+    let view = manager.replica().view();
+    let follower = view.following().and_then(|all| all.followers.get(name));
+    let requested = follower.ok_or_else(not_followed)?.requested;
+    Ok(OperateFollowerReply { requested })
+}
+
+fn apply(verb: Verb, request: &OperateFollowerRequest, follower: &mut Follower) {
+    match verb {
+        Verb::Pause => follower.paused = true,
+        Verb::Resume => follower.paused = false,
+        Verb::ForgetFailure => follower.forget_failure(),
+        Verb::Deploy if !follower.makes_previews() => {
+            follower.order(request.commit.clone(), request.ignores_warnings);
+            if let Some(order) = &mut follower.order {
+                order.actor = Some(actor::current());
+            }
+        }
+        Verb::Check | Verb::Deploy => follower.check_now(),
+    }
 }
 
 /// Returns the problems of the followed branches. They affect the services of their stacks.

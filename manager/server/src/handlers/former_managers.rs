@@ -1,6 +1,6 @@
 //! Managers that come back after the cluster was restored, or forced to continue without them.
 //!
-//! Such a node becomes a worker and deletes its log. So it is turned away while that log may have
+//! Such a node becomes a worker and deletes its log. So it is refused while that log may have
 //! changes which the cluster lacks.
 
 use api::refusal::{self, Reason};
@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 use super::subject::node_subject;
 use crate::manager::Manager;
 
-const CAUSE: &str = "may have changes from its time as a manager that this cluster lacks, so it keeps them and is turned away";
+const CAUSE: &str = "may have changes from its time as a manager that this cluster lacks, so it keeps them and is refused";
 
 /// Refuses a former manager whose log ends later than the part that the cluster has.
 pub(super) async fn admit(

@@ -101,9 +101,10 @@ pub(super) fn valid<'a>(view: &'a View, id: &str) -> Result<&'a DeployKey, Statu
 pub(super) fn status(error: KeyError) -> Status {
     let code = match error {
         KeyError::Exists(_) => Code::AlreadyExists,
-        KeyError::Stack(_) | KeyError::Allowance(_) | KeyError::UnknownQuota(_) => {
-            Code::InvalidArgument
-        }
+        KeyError::NoStack
+        | KeyError::Stack(_)
+        | KeyError::Allowance(_)
+        | KeyError::UnknownQuota(_) => Code::InvalidArgument,
         KeyError::Revoked | KeyError::Expired(_) => Code::Unauthenticated,
         KeyError::TooManyOneOffs => Code::ResourceExhausted,
         KeyError::ReadOnly(_)

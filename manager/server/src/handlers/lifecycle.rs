@@ -9,6 +9,7 @@ use tonic::Status;
 
 use super::find::find;
 use super::{keys, stacks};
+use crate::actor;
 use crate::clock::now;
 use crate::manager::Manager;
 
@@ -26,14 +27,15 @@ pub(super) async fn operate(
             && matches!(operation, Operation::Start | Operation::Restart { .. })
         {
             let key = keys::valid(view, id)?;
-            orchestrator::keys::check_start(view, key, &services).map_err(keys::status)?;
+            let stack = &find(view.stacks(), &request.stack)?.name;
+            orchestrator::keys::check_start(view, key, stack, &services).map_err(keys::status)?;
         }
         stack::operate(view, &services, operation, now(), &mut identity::new_id)
             .map_err(|error| Status::failed_precondition(error.to_string()))
     };
 
     manager.read().await?;
-    let version = manager.change(request_id, plan).await?;
+    let version = actor::doing(action(operation), manager.change(request_id, plan)).await?;
     let stack = stacks::get(manager, &request.stack).await?;
     Ok(StackView { version, ..stack })
 }
@@ -54,6 +56,18 @@ fn operation(request: &OperateServicesRequest) -> Result<Operation, Status> {
             with_dependents: verb == Verb::Restart,
         },
     })
+}
+
+fn action(operation: Operation) -> &'static str {
+    match operation {
+        Operation::Start => "started",
+        Operation::Stop { .. } => "stopped",
+        Operation::Kill => "killed",
+        Operation::Pause => "paused",
+        Operation::Unpause => "unpaused",
+        Operation::RemoveContainers => "containers removed",
+        Operation::Restart { .. } => "restarted",
+    }
 }
 
 /// Finds the services of a request. The answer is the same whether or not another stack has one.

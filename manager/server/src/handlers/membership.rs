@@ -191,7 +191,7 @@ impl Membership {
             return Status::unavailable("another manager leads now");
         }
         let message = format!("it can't be a manager: {reason}");
-        tracing::warn!(node = node_id, reason, "a manager is turned away");
+        tracing::warn!(node = node_id, reason, "refused a manager");
         match self.demote(node_id, Some(&message)).await {
             Ok(()) => Status::failed_precondition(format!(
                 "this node can't be a manager: {reason}. The managers are as they were, and it can join as a worker"

@@ -18,6 +18,7 @@ mod former_managers;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod group;
+mod history;
 mod image_distribution;
 mod images;
 pub(crate) mod join_path;

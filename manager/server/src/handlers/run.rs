@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
-use super::find::find;
+use super::find::find_service;
 use crate::clock::now;
 use crate::manager::Manager;
 use crate::node_requests::exec;
@@ -117,14 +117,14 @@ async fn create(
     command: one_off::Command,
 ) -> Result<Service, Status> {
     let view = manager.read().await?;
-    if data::has_unclaimed_volume(&view, find(view.services(), origin)?) {
+    if data::has_unclaimed_volume(&view, find_service(&view, origin)?) {
         handlers::storage::refresh(manager, Vec::new()).await?;
     }
     let suffix = identity::new_id();
     let suffix = &suffix[suffix.len() - SUFFIX_LENGTH..];
     let mut job = Service::default();
     let plan = |view: &View| {
-        let origin = find(view.services(), origin)?;
+        let origin = find_service(view, origin)?;
         if origin.spec.is_one_off() || data::is_going(view, origin) {
             let name = &origin.spec.name;
             return Err(Status::failed_precondition(format!(
@@ -137,7 +137,19 @@ async fn create(
         let spec = one_off::spec(origin, command.clone(), suffix);
         if let Some(id) = key_id {
             let key = handlers::keys::valid(view, id)?;
-            keys::check_run(view, key, &origin.spec, &spec).map_err(handlers::keys::status)?;
+            let stack = view
+                .stacks()
+                .get(&origin.stack_id)
+                .map_or("", |stack| &stack.name);
+            keys::check_run(
+                view,
+                key,
+                stack,
+                &origin.spec,
+                &spec,
+                command.changes_nothing(),
+            )
+            .map_err(handlers::keys::status)?;
         }
         let checked = spec.task.container.config(&spec.task.resources);
         checked.map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -152,7 +164,7 @@ async fn create(
         job = applied.service;
         Ok(applied.changes)
     };
-    manager.change("", plan).await?;
+    actor::doing("started as a one-off command", manager.change("", plan)).await?;
     Ok(job)
 }
 

@@ -13,10 +13,11 @@ use store::{Change, EventObject, View};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-use super::find::{find, find_node, named};
+use super::find::{find, find_node, find_service, named};
 use super::problems::{Problems, status_of};
 use super::request::check_size;
 use super::{certificates, storage, strip};
+use crate::actor;
 use crate::clock::now;
 use crate::dispatcher::covered;
 use crate::manager::Manager;
@@ -26,9 +27,10 @@ pub(crate) async fn create(
     request_id: &str,
     request: CreateServiceRequest,
 ) -> Result<ServiceReply, Status> {
-    let spec = request
+    let mut spec = request
         .spec
         .ok_or_else(|| Status::invalid_argument("no spec given"))?;
+    respell(&manager.read().await?, &mut spec);
     storage::refresh_for(manager, std::slice::from_ref(&spec)).await?;
     let mut warnings = Vec::new();
     manager
@@ -57,30 +59,42 @@ pub(crate) async fn update(
         .spec
         .ok_or_else(|| Status::invalid_argument("no spec given"))?;
     storage::refresh_for(manager, std::slice::from_ref(&spec)).await?;
+    let action = action_of_update(changeable(&manager.read().await?, &request.service)?, &spec);
     let mut warnings = Vec::new();
-    manager
-        .change(request_id, |view| {
-            let known = changeable(view, &request.service)?;
-            check_version(manager, known, request.version)?;
-            let mut spec = spec.clone();
-            if spec.name != known.spec.name {
-                return Err(Status::invalid_argument(format!(
-                    "service `{}` can't be renamed; create `{}` and remove the old one",
-                    known.spec.name, spec.name
-                )));
-            }
-            keep_auth(known, &mut spec);
-            // A specification that was read and sent back may contain the network `ingress`, which
-            // was added automatically.
-            let spec = allocator::attach_ingress(view, spec);
-            warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
-            warnings.extend(certificates::check(view, &spec, &[], now())?);
-            let changes = specify(view, Some(known), spec)?;
-            warnings.extend(volumes::ended_protection(view, &changes));
-            Ok(changes)
-        })
-        .await?;
+    let change = manager.change(request_id, |view| {
+        let known = changeable(view, &request.service)?;
+        check_version(manager, known, request.version)?;
+        let mut spec = spec.clone();
+        respell(view, &mut spec);
+        if spec.name != known.spec.name {
+            return Err(Status::invalid_argument(format!(
+                "service `{}` can't be renamed; create `{}` and remove the old one",
+                known.spec.name, spec.name
+            )));
+        }
+        keep_auth(known, &mut spec);
+        // A specification that was read and sent back may contain the network `ingress`, which
+        // was added automatically.
+        let spec = allocator::attach_ingress(view, spec);
+        warnings = check::service(view, &spec).map_err(Status::invalid_argument)?;
+        warnings.extend(certificates::check(view, &spec, &[], now())?);
+        let changes = specify(view, Some(known), spec)?;
+        warnings.extend(volumes::ended_protection(view, &changes));
+        Ok(changes)
+    });
+    actor::doing(action, change).await?;
     reply(manager, &request.service, warnings)
+}
+
+/// Describes an update for its event.
+fn action_of_update(known: &Service, spec: &ServiceSpec) -> String {
+    match &spec.mode {
+        Some(model::ServiceMode::Replicated(mode)) if spec.mode != known.spec.mode => {
+            format!("scaled to {}", mode.replicas)
+        }
+        _ if spec.task.force != known.spec.task.force => "restarted".to_owned(),
+        _ => "updated".to_owned(),
+    }
 }
 
 pub(crate) async fn roll_back(
@@ -91,17 +105,15 @@ pub(crate) async fn roll_back(
     crate::leader::requests::refresh_transfers(manager).await;
 
     let mut warnings = Vec::new();
-    manager
-        .change(request_id, |view| {
-            let known = changeable(view, &request.service)?;
-            check_version(manager, known, request.version)?;
-            let changes =
-                service::roll_back(view, known, now()).map_err(Status::failed_precondition)?;
-            warnings =
-                check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
-            Ok(changes)
-        })
-        .await?;
+    let change = manager.change(request_id, |view| {
+        let known = changeable(view, &request.service)?;
+        check_version(manager, known, request.version)?;
+        let changes =
+            service::roll_back(view, known, now()).map_err(Status::failed_precondition)?;
+        warnings = check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
+        Ok(changes)
+    });
+    actor::doing("rolled back", change).await?;
     reply(manager, &request.service, warnings)
 }
 
@@ -110,8 +122,7 @@ pub(crate) async fn approve(
     request_id: &str,
     request: &api::v1::ApproveServiceRequest,
 ) -> Result<ServiceReply, Status> {
-    manager
-        .change(request_id, |view| {
+    let change = manager.change(request_id, |view| {
             let known = changeable(view, &request.service)?;
             if !request.page {
                 return service::approve(known).map_err(Status::failed_precondition);
@@ -125,8 +136,8 @@ pub(crate) async fn approve(
                 ))
             })?;
             Ok(vec![change])
-        })
-        .await?;
+        });
+    actor::doing("approved", change).await?;
     reply(manager, &request.service, Vec::new())
 }
 
@@ -135,16 +146,19 @@ pub(crate) async fn set_maintenance(
     request_id: &str,
     request: api::v1::SetMaintenanceRequest,
 ) -> Result<ServiceReply, Status> {
+    let action = match request.page {
+        Some(_) => "put into maintenance",
+        None => "taken out of maintenance",
+    };
     let maintenance = request.page.map(model::Maintenance::new).transpose();
     let maintenance = maintenance.map_err(|error| Status::invalid_argument(error.to_string()))?;
 
-    manager
-        .change(request_id, |view| {
-            let mut service = model::Service::clone(changeable(view, &request.service)?);
-            service.maintenance.clone_from(&maintenance);
-            Ok(vec![store::Change::update(service)])
-        })
-        .await?;
+    let change = manager.change(request_id, |view| {
+        let mut service = model::Service::clone(changeable(view, &request.service)?);
+        service.maintenance.clone_from(&maintenance);
+        Ok(vec![store::Change::update(service)])
+    });
+    actor::doing(action, change).await?;
 
     let version = manager.replica().view().version();
     let late = wait_for_nodes(manager, version).await;
@@ -177,16 +191,13 @@ pub(crate) async fn cancel(
     name_or_id: &str,
 ) -> Result<ServiceReply, Status> {
     let mut warnings = Vec::new();
-    manager
-        .change(request_id, |view| {
-            let known = changeable(view, name_or_id)?;
-            let changes =
-                service::cancel(view, known, now()).map_err(Status::failed_precondition)?;
-            warnings =
-                check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
-            Ok(changes)
-        })
-        .await?;
+    let change = manager.change(request_id, |view| {
+        let known = changeable(view, name_or_id)?;
+        let changes = service::cancel(view, known, now()).map_err(Status::failed_precondition)?;
+        warnings = check::rollback(view, known, &changes).map_err(Status::failed_precondition)?;
+        Ok(changes)
+    });
+    actor::doing("update cancelled", change).await?;
     reply(manager, name_or_id, warnings)
 }
 
@@ -198,16 +209,15 @@ pub(crate) async fn move_slot(
     storage::refresh(manager, Vec::new()).await?;
     let (name, slot) = split_slot(&manager.replica().view(), &request.service);
     let mut warnings = Vec::new();
-    manager
-        .change(request_id, |view| {
-            let known = changeable(view, name)?;
-            let node = find_node(view, &request.node)?;
-            let moved = data::move_slot(view, known, slot, node, &request.only, now())
-                .map_err(|error| Status::failed_precondition(error.to_string()))?;
-            warnings = moved.warnings;
-            Ok(moved.changes)
-        })
-        .await?;
+    let change = manager.change(request_id, |view| {
+        let known = changeable(view, name)?;
+        let node = find_node(view, &request.node)?;
+        let moved = data::move_slot(view, known, slot, node, &request.only, now())
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        warnings = moved.warnings;
+        Ok(moved.changes)
+    });
+    actor::doing("moved", change).await?;
     reply(manager, name, warnings)
 }
 
@@ -215,7 +225,7 @@ pub(crate) async fn move_slot(
 fn split_slot<'a>(view: &View, text: &'a str) -> (&'a str, Option<u64>) {
     let split = text
         .rsplit_once('.')
-        .filter(|_| view.services().named(text).is_none());
+        .filter(|_| view.service_spelled(text).is_none());
     match split.map(|(name, slot)| (name, slot.parse())) {
         Some((name, Ok(slot))) => (name, Some(slot)),
         _ => (text, None),
@@ -224,7 +234,7 @@ fn split_slot<'a>(view: &View, text: &'a str) -> (&'a str, Option<u64>) {
 
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<ServiceReply, Status> {
     let view = manager.read().await?;
-    let known = find(view.services(), name_or_id)?;
+    let known = find_service(&view, name_or_id)?;
     Ok(ServiceReply {
         service: Some(show(&view, known, now(), &Problems::of(&view, manager))),
         warnings: Vec::new(),
@@ -265,7 +275,7 @@ pub(crate) async fn remove(
     let mut warnings = Vec::new();
     manager
         .change(request_id, |view| {
-            let changes = service::remove(find(view.services(), name_or_id)?);
+            let changes = service::remove(find_service(view, name_or_id)?);
             warnings = volumes::ended_protection(view, &changes);
             Ok(changes)
         })
@@ -338,7 +348,7 @@ fn node_names(view: &View, service: &Service) -> String {
 }
 
 fn changeable<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Service, Status> {
-    let known = find(view.services(), name_or_id)?;
+    let known = find_service(view, name_or_id)?;
     if known.removing {
         return Err(Status::failed_precondition(format!(
             "service `{}` is being removed; wait until it is gone, then create it again",
@@ -350,7 +360,11 @@ fn changeable<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Service, Statu
 
 /// Refuses a change that is based on a spec that the service no longer has. The managers raise its
 /// version too, when they allocate ports or record the progress of a rollout. That is no conflict.
-fn check_version(manager: &Manager, known: &Service, version: u64) -> Result<(), Status> {
+pub(super) fn check_version(
+    manager: &Manager,
+    known: &Service,
+    version: u64,
+) -> Result<(), Status> {
     let had_this_spec = || {
         let events = manager.replica().events_of(version);
         events.iter().any(|event| {
@@ -364,6 +378,22 @@ fn check_version(manager: &Manager, known: &Service, version: u64) -> Result<(),
         "service `{}` was changed in the meantime; check it and try again",
         known.spec.name
     )))
+}
+
+/// Gives a service, and those that it waits for, their own names in place of Swarm's spellings.
+fn respell(view: &View, spec: &mut ServiceSpec) {
+    if let Some(stack) = spec.labels.get(model::STACK_LABEL)
+        && let Some(short) = spec.name.strip_prefix(&format!("{stack}_"))
+    {
+        spec.name = model::full_name(stack, short);
+    }
+
+    let dependencies = spec.depends_on.iter_mut().map(|on| &mut on.service);
+    for name in dependencies.chain([&mut spec.name]) {
+        if let Some(known) = view.service_spelled(name) {
+            name.clone_from(&known.spec.name);
+        }
+    }
 }
 
 fn specify(view: &View, known: Option<&Service>, spec: ServiceSpec) -> Result<Vec<Change>, Status> {
@@ -381,7 +411,7 @@ fn reply(
     warnings: Vec<String>,
 ) -> Result<ServiceReply, Status> {
     let view = manager.replica().view();
-    let known = find(view.services(), name_or_id)?;
+    let known = find_service(&view, name_or_id)?;
     let service = show(&view, known, now(), &Problems::of(&view, manager));
     Ok(ServiceReply {
         service: Some(service),

@@ -12,7 +12,7 @@ use model::{BuildSpec, Config, Deployment, Secret, Stack, StackSpec};
 use orchestrator::author::{author_of, set_author};
 use orchestrator::data::{Adoption, AnonymousVolume};
 use orchestrator::exposure;
-use orchestrator::stack::{self, Contents, DeploymentPlan, StackError};
+use orchestrator::stack::{self, DeploymentPlan, StackError};
 use prost::Message;
 use spec::Timestamp;
 use store::change::Action;
@@ -45,26 +45,22 @@ pub(crate) async fn deploy(
         check_name("commit", &spec.commit)?;
     }
     let adoption = request.adoption.map(adoption);
-    let checked = |view: &View| -> Result<(StackSpec, Contents), Status> {
+    let checked = |view: &View| -> Result<StackSpec, Status> {
         let key = key_id.map(|id| keys::valid(view, id)).transpose()?;
         if let Some(key) = key {
             orchestrator::keys::check_size(view, key, &spec).map_err(keys::status)?;
         }
 
-        let is_reader = key.is_some_and(|key| key.read_only);
-        let contents = if is_reader {
-            Contents::Ignored
-        } else {
-            Contents::Compared
-        };
         let mut spec = spec.clone();
-        stack::name_secrets(view, &mut spec, contents);
+        stack::name_secrets(view, &mut spec);
         stack::keep_existing(view, &mut spec);
         keys::check_spec(view, key_id, &spec)?;
-        if let Some(key) = key {
-            set_author(view, key, &mut spec);
+        match key {
+            Some(key) => set_author(key, &mut spec),
+            None if request.plan => {}
+            None => super::variables::check_accepted(view, &spec)?,
         }
-        Ok((with_auth(view, spec), contents))
+        Ok(with_auth(view, spec))
     };
     if key_id.is_some() {
         // A request that is refused anyway must not make the nodes work.
@@ -72,7 +68,7 @@ pub(crate) async fn deploy(
     }
     super::storage::refresh_for_stack(manager, &spec).await?;
     carry_out(manager, request_id, request.plan, &spec.name, |view| {
-        let (spec, contents) = checked(view)?;
+        let spec = checked(view)?;
         let ids = &mut identity::new_id;
         let planned = match &adoption {
             Some(adoption) => stack::adopt(view, &spec, adoption, now(), ids),
@@ -91,13 +87,6 @@ pub(crate) async fn deploy(
         // The plans of a deploy key cost nothing, so they must not confirm a guess.
         if key_id.is_none() {
             exposure::check_changes(view, &plan.changes).map_err(failure::exposure)?;
-        }
-        let services = spec.services.iter();
-        let mut mounts = services.flat_map(|service| &service.task.container.mounts);
-        let has_contents = !spec.secrets.is_empty() || mounts.any(|mount| mount.files.is_some());
-        if contents == Contents::Ignored && has_contents {
-            let warning = "a read-only key can't tell whether secrets or files have changed";
-            plan.warnings.push(warning.to_owned());
         }
         for service in &spec.services {
             plan.warnings.extend(super::certificates::check(
@@ -123,7 +112,7 @@ pub(crate) async fn check_rights(
     let key = keys::valid(&view, key_id)?;
     orchestrator::keys::check_size(&view, key, &spec).map_err(keys::status)?;
 
-    stack::name_secrets(&view, &mut spec, Contents::Compared);
+    stack::name_secrets(&view, &mut spec);
     orchestrator::keys::check_with_builds(&view, key, &spec, builds).map_err(keys::status)
 }
 
@@ -243,14 +232,21 @@ fn update_actor<'a>(view: &View, names: impl Iterator<Item = &'a String>) -> Str
 pub(crate) async fn get(manager: &Manager, name_or_id: &str) -> Result<StackView, Status> {
     let view = manager.read().await?;
     let known = find(view.stacks(), name_or_id)?;
-    let now = now();
-    let mut shown = show(&view, known, now, &Problems::of(&view, manager));
-    shown.running = stack::running(&view, known).unwrap_or(0);
+    Ok(with_deployments(
+        &view,
+        known,
+        &Problems::of(&view, manager),
+    ))
+}
+
+pub(super) fn with_deployments(view: &View, known: &Stack, problems: &Problems) -> StackView {
+    let mut shown = show(view, known, now(), problems);
+    shown.running = stack::running(view, known).unwrap_or(0);
     let mut deployments: Vec<&Arc<Deployment>> = view.deployments_of(&known.id).collect();
     deployments.sort_by_key(|deployment| std::cmp::Reverse(deployment.number));
     let stripped = deployments.into_iter().map(|one| strip::deployment(one));
     shown.deployments = stripped.collect();
-    Ok(shown)
+    shown
 }
 
 pub(crate) async fn list(manager: &Manager) -> Result<ListStacksReply, Status> {

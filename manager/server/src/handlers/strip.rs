@@ -1,9 +1,8 @@
 //! Removes what must not be shown: contents of secrets, registry credentials, and, in lists,
 //! contents of configs.
 
-use api::v1::{ServiceView, StackView};
 use bytes::Bytes;
-use model::{Config, DeployKey, Deployment, Revision, Secret, Service, ServiceSpec, TaskSpec};
+use model::{Config, Deployment, Revision, Secret, Service, ServiceSpec};
 
 /// A service without what registries ask for.
 pub(super) fn service(service: &Service) -> Service {
@@ -62,41 +61,6 @@ pub(super) fn deployment(deployment: &Deployment) -> Deployment {
         spec(service);
     }
     deployment
-}
-
-/// Applies [`task_for_key`] to all of a stack.
-pub(super) fn stack_for_key(key: &DeployKey, stack: &mut StackView) {
-    for service in &mut stack.services {
-        service_for_key(key, service);
-    }
-    for deployment in &mut stack.deployments {
-        for service in &mut deployment.spec.services {
-            task_for_key(key, &mut service.task);
-        }
-    }
-}
-
-/// Applies [`task_for_key`] to all of a service.
-pub(super) fn service_for_key(key: &DeployKey, shown: &mut ServiceView) {
-    if let Some(service) = &mut shown.service {
-        task_for_key(key, &mut service.spec.task);
-        if let Some(previous) = &mut service.previous {
-            task_for_key(key, &mut previous.task);
-        }
-    }
-}
-
-/// Hides the options of volumes from a deploy key, because they may contain a password. A read-only
-/// key doesn't get the digests of the project's files either, with which it could test guesses.
-pub(super) fn task_for_key(key: &DeployKey, task: &mut TaskSpec) {
-    for mount in &mut task.container.mounts {
-        for (name, value) in &mut mount.driver_options {
-            *value = spec::volume::option_for_readers(name, value).to_owned();
-        }
-        if let Some(files) = mount.files.as_mut().filter(|_| key.read_only) {
-            files.content = None;
-        }
-    }
 }
 
 #[cfg(test)]

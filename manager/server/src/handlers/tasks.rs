@@ -11,7 +11,7 @@ use spec::Timestamp;
 use store::View;
 use tonic::Status;
 
-use super::find::{self, find, find_node};
+use super::find::{self, find, find_node, find_service};
 use super::strip;
 use crate::clock::now;
 use crate::manager::Manager;
@@ -53,7 +53,7 @@ pub(crate) async fn get(manager: &Manager, request: &GetTaskRequest) -> Result<T
 
 /// Finds a task by ID or name. If a slot has several tasks, this is the one that should run, or the
 /// newest.
-fn find_task<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Task>, Status> {
+pub(super) fn find_task<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Task>, Status> {
     let named = find::tasks_named(view, name_or_id).into_iter().flatten();
     let matters = named.max_by_key(|task| (task.is_wanted(), task.meta.created_at));
     matters.map_or_else(|| find(view.tasks(), name_or_id), Ok)
@@ -62,7 +62,7 @@ fn find_task<'a>(view: &'a View, name_or_id: &str) -> Result<&'a Arc<Task>, Stat
 /// The tasks that match all filters.
 fn choose<'a>(view: &'a View, request: &ListTasksRequest) -> Result<Vec<&'a Arc<Task>>, Status> {
     let service = named(&request.service, |name_or_id| {
-        Ok(find(view.services(), name_or_id)?.id.as_str())
+        Ok(find_service(view, name_or_id)?.id.as_str())
     })?;
     let stack = named(&request.stack, |name_or_id| {
         Ok(find(view.stacks(), name_or_id)?.id.as_str())

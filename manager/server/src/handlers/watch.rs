@@ -76,6 +76,7 @@ pub(super) fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         EventObject::ClusterImage(_)
         | EventObject::Alerting(_)
         | EventObject::Following(_)
+        | EventObject::Build(_)
         | EventObject::DataClaim(_)
         | EventObject::SiteCertificate(_)
         | EventObject::Volume(_)
@@ -88,6 +89,7 @@ pub(super) fn show(manager: &Manager, event: Event) -> Option<WatchEvent> {
         what: what.into(),
         object: Some(object),
         actor: event.actor.as_deref().unwrap_or_default().to_owned(),
+        action: event.action.as_deref().unwrap_or_default().to_owned(),
         at_ms: event.at.as_millis(),
         ..WatchEvent::default()
     })

@@ -42,7 +42,7 @@ pub(super) async fn mark_silent(manager: &Manager) -> Result<(), Status> {
     }
     let marked = manager.change("", |view| Ok(mark(view, &silent))).await;
     match &marked {
-        Ok(_) => tracing::warn!(nodes = silent.join(", "), "silent too long"),
+        Ok(_) => tracing::warn!(nodes = silent.join(", "), "heartbeat timed out"),
         Err(_) => {
             // Retried at the next check, unless they come back before.
             let now = Instant::now();

@@ -186,9 +186,9 @@ async fn commit(manager: &Manager, term: u64, pack: Pack) -> (Vec<Key>, Outcome)
 
                 manager.counters().refused();
                 let outcome = match refusal.kind() {
-                    RefusalKind::Overtaken | RefusalKind::Missing => {
-                        tracing::debug!(%refusal, "a plan was overtaken");
-                        Outcome::Overtaken
+                    RefusalKind::Conflict | RefusalKind::Missing => {
+                        tracing::debug!(%refusal, "a plan conflicts with a later change");
+                        Outcome::Conflict
                     }
                     RefusalKind::Fenced => Outcome::Failed,
                     RefusalKind::Exists | RefusalKind::Invalid => {

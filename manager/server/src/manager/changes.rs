@@ -13,7 +13,7 @@ use super::Manager;
 use crate::clock::now;
 use crate::{actor, failure};
 
-/// How often to retry a change that was overtaken by another.
+/// How often to retry a change that conflicts with another.
 const ATTEMPTS: usize = 10;
 /// How often to check whether a node has registered.
 const SESSION_INTERVAL: Duration = Duration::from_millis(100);
@@ -80,6 +80,7 @@ impl Manager {
                 let transaction = Transaction {
                     request_id: request_id.to_owned(),
                     actor: actor::current(),
+                    action: actor::action(),
                     feature_level: view.cluster().map_or(0, |cluster| cluster.feature_level),
                     term: leadership.term,
                     at: now(),
@@ -95,16 +96,16 @@ impl Manager {
             match reply.refusal {
                 None => return Ok(reply.version),
                 Some(refusal)
-                    if attempt < ATTEMPTS && self.was_overtaken(&refusal, view.version()) => {}
+                    if attempt < ATTEMPTS && self.is_conflict(&refusal, view.version()) => {}
                 Some(refusal) => return Err(failure::refusal(refusal)),
             }
         }
     }
 
     /// Whether a change was refused because it was based on an outdated version.
-    fn was_overtaken(&self, refusal: &Refusal, version: u64) -> bool {
+    fn is_conflict(&self, refusal: &Refusal, version: u64) -> bool {
         match refusal.kind() {
-            RefusalKind::Overtaken => true,
+            RefusalKind::Conflict => true,
             RefusalKind::Exists | RefusalKind::Missing => self.0.replica.view().version() > version,
             RefusalKind::Invalid | RefusalKind::Fenced => false,
         }
@@ -124,6 +125,7 @@ impl Manager {
         let transaction = Transaction {
             request_id: String::new(),
             actor: String::new(),
+            action: String::new(),
             feature_level: level,
             term,
             at: now(),

@@ -191,9 +191,9 @@ async fn watch_over(
 }
 
 /// A running task: by its ID or the beginning of it, by its name, or any task of a service.
-fn running_task(view: &View, name_or_id: &str) -> Result<Arc<Task>, Status> {
+pub(crate) fn running_task(view: &View, name_or_id: &str) -> Result<Arc<Task>, Status> {
     let running = |task: &&Arc<Task>| task.is_live() && task.is_wanted();
-    let named = match find::by_name(view.services(), name_or_id) {
+    let named = match find::service_by_name(view, name_or_id) {
         Some(service) => Some(view.tasks_of(&service.id).collect::<Vec<_>>()),
         None => find::tasks_named(view, name_or_id),
     };

@@ -7,8 +7,8 @@ async function rollback(shop) {
   await shop.upgrade();
 
   // A second attempt must not take the bad release for its target.
-  expectAdvice(await shop.tryMini('compose rollback'));
-  expectAdvice(await shop.tryMini('compose rollback'));
+  expectAdvice(await shop.tryMini('rollback'));
+  expectAdvice(await shop.tryMini('rollback'));
   await rollBackWithData(shop);
 }
 
@@ -83,7 +83,7 @@ function expectAdvice({ code, output }) {
 }
 
 async function rollBackWithData(shop) {
-  await shop.mini('compose rollback --with-data --yes');
+  await shop.mini('rollback --with-data --yes');
   await shop.expectPage('release 1, 10 orders');
 }
 

@@ -47,7 +47,7 @@ async function prepareRollback(group) {
 
 function rollBack(group) {
   group.release = 1;
-  return group.mini('compose rollback');
+  return group.mini('rollback');
 }
 
 async function drain(group) {

@@ -143,8 +143,9 @@ pub(crate) async fn fleet(plan: &str) {
 async fn roots(plan: &Plan) -> String {
     let token: JoinToken = plan.token.parse().expect("a token");
     let anybody = unverified_config().expect("a client");
-    let stranger = api::connect::tls(&plan.managers[0], move || anybody.clone(), server_name());
-    let asked = AuthorityClient::new(stranger)
+    let unauthenticated =
+        api::connect::tls(&plan.managers[0], move || anybody.clone(), server_name());
+    let asked = AuthorityClient::new(unauthenticated)
         .get_roots(GetRootsRequest {})
         .await;
     let roots = asked.expect("the roots").into_inner().roots_pem;

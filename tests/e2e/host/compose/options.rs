@@ -12,12 +12,12 @@ fn a_dry_run_changes_nothing() {
         says(&shop.run(words).code(code), text);
         assert_eq!(events(), before, "{words}");
     };
-    shop.run("compose plan").code(2);
+    shop.run("plan").code(2);
     check("compose --dry-run up", 0, "shop_data  Would be created");
     check("compose create --dry-run", 0, "web-1  Would be created");
     shop.run("up -d").ok();
     assert!(events().contains("start"));
-    shop.run("compose plan").ok().has("nothing would change");
+    shop.run("plan").ok().has("nothing would change");
     check("up --dry-run", 0, "web-1  Up to date");
     check("up --dry-run --force-recreate", 0, "Would be replaced");
     check("down -v --dry-run", 0, "shop_data  Would be removed");

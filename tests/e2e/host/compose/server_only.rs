@@ -60,7 +60,7 @@ fn history_rollback_and_maintenance_are_refused() {
     shop.run("up -d --force-recreate").ok();
     let web = shop.id("web");
 
-    for command in ["compose history", "compose rollback", "maintenance on"] {
+    for command in ["deployments", "rollback", "maintenance on"] {
         shop.run(command).refused(1, &["works only for a stack"]);
     }
     assert_eq!(shop.id("web"), web);

@@ -53,7 +53,7 @@ pub(super) fn are_shared_with_minictl(swarm: &Swarm) {
     swarm.wait_for(&["service", "logs", "--raw", "shop_web"], &["blue"; 2]);
     let event = String::from_utf8(events.chunk().expect("an event")).expect("text");
     assert!(event.contains(r#""Action":"create""#), "{event}");
-    minictl("stack services shop").has("shop_web");
+    minictl("stack services shop").has("shop/web");
     minictl("service inspect --pretty shop_web").has("service_healthy");
 
     let tasks = swarm.docker("stack ps -q shop");

@@ -18,7 +18,7 @@ const FUNCTIONS: &str = r#"
     page() { curl -fsS -H 'Host: shop.test' http://127.0.0.1:8080/; }
     status() { minictl follow ls --format '{{.Status}}'; }
     problems() { minictl doctor || true; }
-    deployments() { minictl compose history --format '{{.Commit}}' | wc -l; }
+    deployments() { minictl deployments --format '{{.Commit}}' | wc -l; }
     has_services() { [ "$(minictl compose -p $1 ps -a --services | sort | xargs)" = "$2" ]; }
     IDLE="x-idle: &idle {image: '$IMAGE', init: true, command: sleep 9999, deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}}"
 
@@ -91,7 +91,7 @@ fn a_stack_follows_a_private_repository() {
         refuses "can't read the repository" minictl follow now shop
         add_deploy_key; minictl follow now shop; prints first page
         [ -z "$(minictl outdated --format '{{.Service}}' 2>&1)" ]
-        prints $(git rev-parse --short=7 HEAD) minictl compose history
+        prints $(git rev-parse --short=7 HEAD) minictl deployments
 
         # A tag with the name of the branch is not the branch.
         git tag main; git push -q origin refs/tags/main; git tag -d main
@@ -100,14 +100,14 @@ fn a_stack_follows_a_private_repository() {
         prints second page; [ $(deployments) = 2 ]
         git push -q origin :refs/tags/main
 
-        minictl compose rollback; minictl follow now shop
+        minictl rollback; minictl follow now shop
         prints first page; prints 'rolled back by hand' status
         push rewritten --amend; minictl follow now shop; prints rewritten page
 
         echo 'RUN echo the compiler says no; false' >>Dockerfile; push broken
         refuses 'the compiler says no' minictl follow now shop
         refuses 'has failed' minictl follow now shop; prints rewritten page
-        prints 'the compiler says no' minictl follow logs shop; eventually prints 'follow logs shop' problems
+        prints 'the compiler says no' minictl deployments -p shop --log; eventually prints 'deployments -p shop --log' problems
         git checkout HEAD~ Dockerfile; push fixed
 
         minictl follow pause shop; refuses 'follow resume' minictl follow now shop; prints rewritten page
@@ -180,7 +180,7 @@ fn the_image_of_a_failed_commit_is_not_recommended() {
         echo 'ENTRYPOINT ["false"]' >>Dockerfile; push second; code 1 minictl follow now shop
 
         minictl why web >../said || true
-        grep 'follow logs shop' ../said; code 1 grep 'minictl up' ../said"#,
+        grep 'deployments -p shop --log' ../said; code 1 grep 'minictl up' ../said"#,
     );
 }
 
@@ -196,7 +196,7 @@ fn a_password_for_https_is_shown_nowhere() {
         grep 'use --password-stdin' ../said
 
         stop_forge; code 1 minictl follow now shop >>../said 2>&1
-        { minictl follow ls --format json; minictl follow logs shop; problems; } >>../said
+        { minictl follow ls --format json; minictl deployments -p shop --log; problems; } >>../said
         code 1 grep swordfish ../said"#,
     );
 }
@@ -288,7 +288,7 @@ fn a_stack_that_is_stuck_gives_way_to_the_next_commit() {
         minictl follow add $SSH#main --interval 1s $ALLOW; add_deploy_key; eventually prints first page
 
         echo '      placement: {constraints: [node.hostname == nowhere]}' >>compose.yaml; push stuck
-        eventually prints 'no suitable node' minictl service ps --no-trunc shop_web
+        eventually prints 'no suitable node' minictl service ps --no-trunc shop/web
         git checkout HEAD~ compose.yaml; push fixed
         eventually prints fixed page; eventually prints deployed status"#,
     );

@@ -31,7 +31,7 @@ fn a_pusher_finds_no_marked_secret_by_any_path() {
         finds_nothing() {
             try || true
             minictl compose -p shop exec web sh -c 'env; cat /run/secrets/* /found /found/* /srv/*' >>../log 2>&1 || true
-            minictl service inspect shop_web >>../log
+            minictl service inspect shop/web >>../log
             grep -q try- ../log || grep -q first ../log; code 1 grep -e marked-file -e 'PRIVATE KEY' ../log
         }
         secret() { printf "    secrets: [x]\nsecrets: {x: {file: $1}}\n" >>compose.yaml; }
@@ -230,7 +230,7 @@ fn a_server_keeps_its_host_key_and_a_build_controls_no_terminal() {
     as_followed_stack(
         r#"
         printf '%s\n' 'RUN printf "\033]0;title\007 visible"' >>Dockerfile; try
-        minictl follow logs shop >>../log; grep visible ../log; code 1 grep -P '\x1b|\x07' ../log
+        minictl deployments -p shop --log >>../log; grep visible ../log; code 1 grep -P '\x1b|\x07' ../log
 
         stop_forge; rm $GITEA_WORK_DIR/host_key*; ssh-keygen -q -t ed25519 -N '' -f $GITEA_WORK_DIR/host_key; start_forge
         push second; refuses 'new-host-key' minictl follow add $SSH#main --interval 24h $ALLOW

@@ -44,7 +44,7 @@ fn automatic_updates_end_with_the_key_or_follower_that_has_deployed_them() {
         release() { printf 'FROM %s\nENV RELEASE=%s' $IMAGE $1 | minictl build -q -t $NAME --push -; }
         has() { prints RELEASE=$1 minictl compose exec -T web env; }
         stays() { sleep 12; has $1; prints 'by hand' minictl outdated; prints "$2" problems; }
-        last() { minictl compose history --format '{{.Reason}} by {{.By}}'; }
+        last() { minictl deployments --format '{{.Reason}} by {{.By}}'; }
         cat >compose.yaml <<END
 services:
   web: {image: '$NAME', init: true, command: sleep 9999, pull_policy: every_1s, deploy: {update_config: {monitor: 100ms}}}
@@ -54,7 +54,7 @@ END
         release 2; eventually has 2; prints 'automatic update by key ci' last
 
         # An administrator who changes one setting doesn't become the author.
-        minictl service update -q --label-add team=a shop_web
+        minictl service update -q --label-add team=a shop/web
         minictl key rm ci; release 3; stays 2 revoked
 
         create_forge; push first; minictl follow add $SSH#main --interval 24h $ALLOW; add_deploy_key

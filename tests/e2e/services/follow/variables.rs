@@ -24,7 +24,7 @@ END
         [ "$(minictl env -p shop | xargs)" = 'LOG PASSWORD' ]
 
         # A variable doesn't undo a rollback.
-        push second; minictl follow now shop; minictl compose rollback
+        push second; minictl follow now shop; minictl rollback
         minictl env -p shop PASSWORD=new --unset LOG; has URL=db://new; prints first page
         code 1 grep LOG= <(minictl compose exec -T web env)
         refuses 'no variable LOG' minictl env -p shop --unset LOG
@@ -40,7 +40,7 @@ END
         minictl env -p blog TOKEN=hidden
         MINI_HOST= MINI_KEY=$key code 1 grep TOKEN <(MINI_HOST= MINI_KEY=$key minictl env -p blog 2>&1)
         MINI_HOST= MINI_KEY=$reader refuses read-only minictl env -p shop
-        touch .env; PASSWORD=guess MINI_HOST= MINI_KEY=$reader minictl compose plan 2>../said || true
+        touch .env; PASSWORD=guess MINI_HOST= MINI_KEY=$reader minictl plan 2>../said || true
         grep "can't read the variables" ../said"#,
     );
 }

@@ -42,7 +42,7 @@ pub(super) fn case(kind: Kind) -> Plan {
             has_command: false,
         }),
         Kind::Requests => Together(Case {
-            subject: "service shop_web",
+            subject: "service shop/web",
             why: "shop",
             words: " requests ",
             plant: r#"compose shop "ports: [{published: 8080, target: 80, mode: http}], deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==node1]}}"
@@ -68,7 +68,7 @@ pub(super) fn case(kind: Kind) -> Plan {
             has_command: false,
         }),
         Kind::Certificate => Together(Case {
-            subject: "service safe_web",
+            subject: "service safe/web",
             why: "safe",
             words: "certificate expires",
             plant: r#"expiring_certificate; compose safe "${TLS%?}, placement: {constraints: [node.hostname==node1]}}" "$TLS_FILES"

@@ -89,11 +89,11 @@ fn a_database_that_is_frozen_or_down_is_one_problem() {
         minictl compose exec -T db pkill -CONT mariadbd; is_repaired
 
         minictl compose exec -T db sh -c 'mv /data/ib_logfile0 /data/lost; pkill -9 mariadbd' || true
-        eventually has_problem 'service shop_web: the front page'; grep '^service shop_db' ../list
-        prints 'it needs service shop_db' story
+        eventually has_problem 'service shop/web: the front page'; grep '^service shop/db' ../list
+        prints 'it needs service shop/db' story
         minictl compose run --rm -T db mv /data/lost /data/ib_logfile0; minictl restart db; is_repaired
 
-        minictl compose stop db; eventually has_problem 'shop_db it is stopped'"#,
+        minictl compose stop db; eventually has_problem 'shop/db it is stopped'"#,
     );
 }
 
@@ -125,7 +125,7 @@ fn the_usual_page_outlasts_a_leader_and_changes_only_on_request() {
     let Some(cluster) = cluster(1, 1) else { return };
     let script = r#"
         in_web 'rm ready'; eventually has_problem 'the path /ready of *:8080 answers with status 404'
-        refuses 'no front page' minictl service approve --page shop_web
+        refuses 'no front page' minictl service approve --page shop/web
         in_web 'echo yes >ready'; eventually minictl doctor
         [ -z "$(minictl requests --format '{{.Path}}' 2>/dev/null)" ]"#;
     in_shop(&cluster, "node1", &format!("{FUNCTIONS}{FILES}{script}"));
@@ -134,8 +134,8 @@ fn the_usual_page_outlasts_a_leader_and_changes_only_on_request() {
     cluster.lab("start", ["node1"]).ok();
     let script = r#"
         eventually minictl compose exec -T web sh -c 'echo soon >/srv/index.html'
-        eventually has_problem 'run `minictl service approve --page shop_web`'
-        minictl service approve --page shop_web; eventually minictl doctor"#;
+        eventually has_problem 'run `minictl service approve --page shop/web`'
+        minictl service approve --page shop/web; eventually minictl doctor"#;
     in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));
 }
 
@@ -156,11 +156,11 @@ services:
     x-gate-timeout: 20s
 END
         FILE=ready PROBED=ready minictl up -d --wait
-        FILE=other PROBED=ready refuses 'the probe-path of shop_web still fails' minictl up -d --wait
+        FILE=other PROBED=ready refuses 'the probe-path of shop/web still fails' minictl up -d --wait
         curl -f http://127.0.0.1:8080/ready
 
         FILE=other PROBED=other minictl up -d --wait
-        refuses 'the probe-path of shop_web' minictl service update --env-add LOST=other shop_web
+        refuses 'the probe-path of shop/web' minictl service update --env-add LOST=other shop/web
         curl -f http://127.0.0.1:8080/other"#;
     in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));
 }
@@ -175,7 +175,7 @@ fn requests_that_have_never_worked_are_a_problem_only_if_several_visitors_get_no
 
         visit 3 /cgi-bin/fail; visit 4 /cgi-bin/fail
         eventually has_problem 'its visitors get only errors: the last 32 requests'
-        prints /cgi-bin/fail minictl requests shop_web
+        prints /cgi-bin/fail minictl requests shop/web
         prints 200 visit 2 /; eventually minictl doctor"#;
     in_shop(&cluster, "node1", &format!("{FUNCTIONS}{FILES}{script}"));
 }
@@ -277,7 +277,7 @@ services:
 END
         minictl stack up -d shop
         for _ in 1 2 3 4 5 6; do curl -s -m 3 http://127.0.0.1:8080/ || true; done
-        eventually has_problem 'no suitable node'; grep '^service shop_db' ../list
+        eventually has_problem 'no suitable node'; grep '^service shop/db' ../list
         minictl node update --label-add disk=ssd node1
         eventually curl -s -m 3 http://127.0.0.1:8080/; eventually minictl doctor"#;
     in_shop(&cluster, "node1", &format!("{FUNCTIONS}{script}"));

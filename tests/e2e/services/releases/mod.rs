@@ -57,18 +57,18 @@ fn a_stack_gets_a_dropped_column_back() {
         SHOP,
         r#"
         open_shop; up; has_snapshots 0; runs=$(sql 'select count(*) from runs')
-        export APP=2; code 2 minictl compose plan >../plan; grep snapshot ../plan
+        export APP=2; code 2 minictl plan >../plan; grep snapshot ../plan
         up; sql 'insert into orders default values'; prints 'v2: 4 orders' page
 
-        for attempt in 1 2; do refuses '--to 1 --with-data' minictl compose rollback; done
+        for attempt in 1 2; do refuses '--to 1 --with-data' minictl rollback; done
         [ $(sql 'select count(*) from runs') = $((runs + 1)) ]
-        refuses 'shop_pgdata gives up all writes since' minictl compose rollback --with-data
+        refuses 'shop_pgdata gives up all writes since' minictl rollback --with-data
         prints 'v2: 4 orders' page
 
-        echo y | minictl compose rollback --with-data; prints 'v1: 3 orders' page
+        echo y | minictl rollback --with-data; prints 'v1: 3 orders' page
         [ $(sql 'select count(*) from runs') = $runs ]
         sql "insert into orders (note) values ('d'), ('e')"
-        minictl compose rollback --with-data --yes; minictl compose rollback; prints 'v1: 5 orders' page
+        minictl rollback --with-data --yes; minictl rollback; prints 'v1: 5 orders' page
 
         # The writes that were given up are kept, and can be read as the guide says.
         minictl up -d --wait -p rescue db; minictl down -p rescue
@@ -76,9 +76,9 @@ fn a_stack_gets_a_dropped_column_back() {
         minictl up -d --wait -p rescue db
         prints 4 minictl compose -p rescue exec db psql -Atc 'select count(*) from orders'
         minictl down -p rescue --volumes
-        minictl compose rollback --to 2 --with-data --yes; prints 'v2: 4 orders' page
-        APP=3 up; minictl compose rollback; prints 'v2: 4 orders' page
-        prints 'and the older ones' minictl compose rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#,
+        minictl rollback --to 2 --with-data --yes; prints 'v2: 4 orders' page
+        APP=3 up; minictl rollback; prints 'v2: 4 orders' page
+        prints 'and the older ones' minictl rollback --to 1 --with-data --yes; prints 'v1: 5 orders' page"#,
     );
 }
 
@@ -89,12 +89,12 @@ fn an_application_that_migrates_when_it_starts_gets_all_its_data_back() {
     uploads() { minictl compose exec web sh -c 'cd /uploads; grep "" *' | xargs; }
     up; sql "insert into orders (v1) values ('a')"; upload logo first; upload report first
 
-    export APP=2; code 2 minictl compose plan >../plan
+    export APP=2; code 2 minictl plan >../plan
     grep 'snapshot of volume shop_pgdata' ../plan; grep 'snapshot of volume shop_uploads' ../plan
     up; sql "insert into orders (v2) values ('b')"; upload report second
     APP=3 up; prints 'v3: 2 orders' page; has_snapshots 4
 
-    minictl compose rollback --to 1 --with-data --yes; prints 'v1: 1 orders' page
+    minictl rollback --to 1 --with-data --yes; prints 'v1: 1 orders' page
     [ "$(uploads)" = 'logo:first report:first' ]
     upload logo changed
     minictl volume restore --only shop_uploads $(snapshots before-release | tail -1)
@@ -111,8 +111,8 @@ fn nothing_goes_back_if_another_node_has_a_damaged_snapshot() {
     rm $MINI_DATA_ROOT/../../node2/data/volumes/_snapshot-*/_data/first
 
     tasks() { minictl stack ps -q --filter desired-state=running shop; }; before=$(tasks)
-    refuses damaged minictl compose rollback --with-data --yes
-    [ "$(tasks)" = "$before" ]; APP=2 minictl compose plan
+    refuses damaged minictl rollback --with-data --yes
+    [ "$(tasks)" = "$before" ]; APP=2 minictl plan
     code 1 snapshots before-restore; prints 1 sql 'select count(v2) from orders'"#;
     check(2, TRACKER, script);
 }
@@ -121,11 +121,11 @@ fn nothing_goes_back_if_another_node_has_a_damaged_snapshot() {
 fn half_of_the_data_only_goes_back_on_request() {
     let script = r#"
     mkdir ../uploads; export UPLOADS=$(realpath ../uploads); up
-    APP=2 refuses '/uploads gets no snapshot' minictl compose plan; APP=2 up
+    APP=2 refuses '/uploads gets no snapshot' minictl plan; APP=2 up
 
-    refuses '--to 1 --with-data --partial' minictl compose rollback --with-data --yes
+    refuses '--to 1 --with-data --partial' minictl rollback --with-data --yes
     prints 'v2: 0 orders' page
-    minictl stack rollback shop --to 1 --with-data --partial --yes 2>../warnings
+    minictl rollback -p shop --to 1 --with-data --partial --yes 2>../warnings
     grep '/uploads does not go back' ../warnings; prints 'v1: 0 orders' page"#;
     check(1, &TRACKER.replace("uploads:/", "$UPLOADS:/"), script);
 }
@@ -134,10 +134,10 @@ fn half_of_the_data_only_goes_back_on_request() {
 fn an_image_that_a_failed_release_leaves_on_its_data_is_a_problem() {
     let script = r#"
     open_shop
-    DB=2 APP=2 FAULT=migration refuses 'shop_db keeps its new image' up
+    DB=2 APP=2 FAULT=migration refuses 'shop/db keeps its new image' up
     refuses 'it runs the image of a failed release' minictl doctor
 
-    minictl stack rollback shop --to 1 --with-data --yes; prints 'v1: 3 orders' page
+    minictl rollback -p shop --to 1 --with-data --yes; prints 'v1: 3 orders' page
     minictl doctor >../problems || true; code 1 grep 'failed release' ../problems"#;
     check(1, SHOP, script);
 }
@@ -210,11 +210,11 @@ fn a_stack_returns_to_before_the_first_attempt_of_a_migration() {
         open_shop
         for attempt in 1 2 3 4; do APP=2 FAULT=migration refuses --with-data up; done
         eventually has_snapshots 3
-        refuses 'answers with errors' minictl compose rollback
+        refuses 'answers with errors' minictl rollback
 
-        minictl compose rollback --with-data --yes >../log 2>&1 &
+        minictl rollback --with-data --yes >../log 2>&1 &
         eventually grep -E 'Stopped|deploying' ../log; kill -9 $! || true
-        minictl compose rollback --with-data --yes; prints 'v1: 3 orders' page
+        minictl rollback --with-data --yes; prints 'v1: 3 orders' page
         minictl compose stop; minictl compose start; eventually prints 'v1: 3' page"#,
     );
 }
@@ -227,16 +227,16 @@ fn a_stack_gets_the_files_of_its_old_database_back() {
         r#"
         fill_cache
         DB=2 up; redis -n 1 set key second
-        refuses --with-data minictl compose rollback
-        minictl compose rollback --with-data --yes; prints first redis get key
+        refuses --with-data minictl rollback
+        minictl rollback --with-data --yes; prints first redis get key
 
         DB=2 CHECK='redis-cli -n 1 set key second; false' refuses --with-data up
-        minictl compose rollback --with-data --yes; prints first redis get key
+        minictl rollback --with-data --yes; prints first redis get key
 
         DB=2 up; minictl volume rm-snapshot shop_data $(snapshots before-release)
-        refuses 'has expired' minictl compose rollback --with-data --yes
+        refuses 'has expired' minictl rollback --with-data --yes
         DB=3 SNAPSHOTS=false up; has_snapshots 0
-        refuses 'no snapshot was taken' minictl compose rollback --with-data --yes"#,
+        refuses 'no snapshot was taken' minictl rollback --with-data --yes"#,
     );
 }
 
@@ -244,9 +244,9 @@ fn a_stack_gets_the_files_of_its_old_database_back() {
 fn a_volume_that_has_moved_returns_to_its_snapshot() {
     let script = r#"
         fill_cache
-        minictl service update --image 127.0.0.1:5000/cache:2 shop_db; redis -n 1 set key second
+        minictl service update --image 127.0.0.1:5000/cache:2 shop/db; redis -n 1 set key second
         minictl volume move shop_data
-        prints 'and returns to node' minictl stack rollback shop --to 1 --with-data --yes
+        prints 'and returns to node' minictl rollback -p shop --to 1 --with-data --yes
         prints first redis get key; eventually snapshots before-restore"#;
     check(2, CACHE, script);
 }
@@ -258,15 +258,15 @@ fn a_release_without_room_is_refused_and_a_rollback_needs_none() {
         mkdir -p $volumes; mount -t tmpfs -o size=100m none $volumes; trap "umount -l $volumes" EXIT
         fill() { minictl compose exec db sh -c "head -c $1 /dev/urandom >/data/large"; }
         fill_cache; fill 60M
-        DB=2 eventually refuses 'no room' minictl compose plan; DB=2 refuses 'no room' up
+        DB=2 eventually refuses 'no room' minictl plan; DB=2 refuses 'no room' up
         prints VERSION=1 minictl compose exec db env
 
-        fill 40M; DB=2 eventually refuses 'snapshot of volume shop_data' eval 'minictl compose plan 2>/dev/null'
+        fill 40M; DB=2 eventually refuses 'snapshot of volume shop_data' eval 'minictl plan 2>/dev/null'
         DB=2 up; fill 40M
 
         # The older snapshot makes room, once the node has reported that there is none.
         DB=3 eventually up; has_snapshots 1; redis set key second
-        minictl compose rollback --with-data --yes; prints first redis get key"#;
+        minictl rollback --with-data --yes; prints first redis get key"#;
     check(1, CACHE, script);
 }
 
@@ -277,13 +277,13 @@ fn a_full_disk_neither_stops_the_release_of_another_service_nor_a_rollback() {
         mkdir -p $volumes; mount -t tmpfs -o size=100m none $volumes; trap "umount -l $volumes" EXIT
         fill() { minictl compose exec db sh -c "head -c $1 /dev/urandom >/data/large"; }
         fill_cache; fill 60M
-        APP=2 eventually refuses 'its disk has no room' minictl compose plan
+        APP=2 eventually refuses 'its disk has no room' minictl plan
         APP=2 up; has_snapshots 0
 
         # Three copies of the file don't fit, but the snapshots share one.
-        fill 40M; APP=3 eventually refuses 'snapshot of volume' minictl compose plan
+        fill 40M; APP=3 eventually refuses 'snapshot of volume' minictl plan
         redis save; APP=3 up; redis set key second; redis save; APP=1 up; has_snapshots 2
-        minictl compose rollback --to 2 --with-data --yes; prints first redis get key"#;
+        minictl rollback --to 2 --with-data --yes; prints first redis get key"#;
     let web = "services:\n  web: {image: '127.0.0.1:5000/databases:${APP:-1}', stop_signal: SIGKILL, command: sleep 1d, volumes: [$PROGRAMS]}";
     check(1, &CACHE.replace("services:", web), script);
 }
@@ -292,12 +292,12 @@ fn a_full_disk_neither_stops_the_release_of_another_service_nor_a_rollback() {
 fn a_stack_that_shares_its_volume_with_its_migration_starts_in_order() {
     let script = r#"
     up; eventually minictl volume snapshot --name first shop_data; APP=2 up
-    refuses --with-data minictl compose rollback; APP=2 up
+    refuses --with-data minictl rollback; APP=2 up
     minictl volume restore shop_data first; minictl compose exec web test ! -e /data/misfit
-    minictl compose rollback --to 1 --with-data --yes
+    minictl rollback --to 1 --with-data --yes
 
     APP=2 SNAPSHOTS=false up; APP=3 up
-    refuses 'was released without one' minictl compose rollback --to 1 --with-data --yes"#;
+    refuses 'was released without one' minictl rollback --to 1 --with-data --yes"#;
     check(1, NOTES, script);
 }
 
@@ -305,7 +305,7 @@ fn a_stack_that_shares_its_volume_with_its_migration_starts_in_order() {
 fn a_reverted_file_is_told_the_deployment_that_has_its_data() {
     let script = r#"
     up; APP=2 up; refuses '--to 1 --with-data' up
-    minictl compose rollback --to 1 --with-data --yes; prints 1 minictl compose exec web cat /data/schema"#;
+    minictl rollback --to 1 --with-data --yes; prints 1 minictl compose exec web cat /data/schema"#;
     let never_back =
         "'[ $$(cat /data/schema || echo 0) -le $$VERSION ] && echo $$VERSION >/data/schema'";
     let file = NOTES.replace("'sleep 2; echo $$VERSION >/data/schema'", never_back);
@@ -315,13 +315,13 @@ fn a_reverted_file_is_told_the_deployment_that_has_its_data() {
 #[test]
 fn a_migration_that_fails_late_fails_its_deployment_although_nothing_else_changes() {
     let script = "up; sed -i 's/sleep 2;/sleep 6; exit 7;/' compose.yaml
-    code 3 minictl up -d --wait migrate; prints 'rolled back' minictl compose history";
+    code 3 minictl up -d --wait migrate; prints 'rolled back' minictl deployments";
     check(1, NOTES, script);
 }
 
 #[test]
 fn a_plan_names_a_folder_that_gets_no_snapshot() {
     let script = "mkdir ../notes; export DATA=$(realpath ../notes)
-    up; APP=2 refuses '/notes gets no snapshot' minictl compose plan";
+    up; APP=2 refuses '/notes gets no snapshot' minictl plan";
     check(1, &NOTES.replace("data:/data", "$DATA:/data"), script);
 }

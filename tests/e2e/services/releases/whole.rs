@@ -43,17 +43,17 @@ fn a_visitor_changes_its_version_once_and_only_for_one_that_works() {
         FILE,
         r#"
     export V=2
-    refuses 'started beside the old version: shop_api, shop_web' minictl compose plan
+    refuses 'started beside the old version: shop/api, shop/web' minictl plan
     visit up; [ "$(pages)" = 'web1 api1, web2 api2, ' ]
     prints api2 minictl compose exec web cat /first-call
 
     V=3 FAULT=missing GATE_TIMEOUT=15s visit refuses 'answers with status 404 instead of 200' up
     [ "$(pages)" = 'web2 api2, ' ]
-    prints 'nothing would change' minictl compose plan
+    prints 'nothing would change' minictl plan
 
     V=3 FAULT=worker visit refuses 'Error: no such queue' up --monitor 10s
     prints 'web2 api2' page; [ -z "$(grep -vE '^web(.) api\1$' ../pages)" ]
-    prints 'nothing would change' minictl compose plan
+    prints 'nothing would change' minictl plan
     prints 'no such queue' minictl compose logs worker
 
     V=4 visit up --monitor 0s; [ "$(pages)" = 'web2 api2, web4 api4, ' ]"#,
@@ -66,14 +66,14 @@ fn a_rollback_and_a_renamed_site_lose_no_request() {
         FILE,
         r#"
     V=2 up
-    visit minictl compose rollback; [ "$(pages)" = 'web2 api2, web1 api1, ' ]
+    visit minictl rollback; [ "$(pages)" = 'web2 api2, web1 api1, ' ]
 
     sed -i 's/^  web:/  front:/' compose.yaml
     V=2 FAULT=missing GATE_TIMEOUT=15s visit refuses 'instead of 200' up
     [ "$(pages)" = 'web1 api1, ' ]
     V=2 FAULT=exit visit refuses 'Error: no such page' up
     prints 'no such page' minictl compose logs --since 10m
-    V=2 minictl compose plan 2>../warnings || true; code 1 grep 'same host' ../warnings
+    V=2 minictl plan 2>../warnings || true; code 1 grep 'same host' ../warnings
     V=2 visit up; [ "$(pages)" = 'web1 api1, web2 api2, ' ]
     [ "$(minictl compose ps --format '{{.Service}}' | sort -u | xargs)" = 'api front worker' ]"#,
     );
@@ -89,7 +89,7 @@ fn the_next_release_waits_for_a_migration_job_until_that_is_stopped() {
     eventually migrates
 
     export V=3
-    refuses 'job migrate of stack shop is still running' minictl compose plan
+    refuses 'job migrate of stack shop is still running' minictl plan
     refuses 'job migrate of stack shop is still running' up --wait-timeout 1
     up >../second 2>&1 & second=$!
     eventually grep 'minictl compose -p shop stop migrate' ../second; migrates

@@ -52,7 +52,7 @@ secrets: {keys: {content: RESTIC_PASSWORD=word}, token: {external: true}}";
     root("minictl volume drill shop_data").refused(1, &["no current container"]);
 
     // The administrator's tasks come back with the administrator's check.
-    root("minictl service rollback shop_db; minictl volume drill shop_data").ok();
+    root("minictl service rollback shop/db; minictl volume drill shop_data").ok();
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn the_keys_of_the_cluster_are_refused_for_stacks_in_either_order() {
     for (file, words) in [
         ("backup.env", "secret `shop_keys-v1` has the password"),
         ("mixed.env", "secret `shop_keys-v1` has the S3 key"),
-        ("old.env", "service `shop_db` has the password"),
+        ("old.env", "service `shop/db` has the password"),
     ] {
         root(&format!("{SCHEDULE} {file}")).refused(1, &[words]);
     }
@@ -56,7 +56,7 @@ fn the_keys_of_the_cluster_are_refused_for_stacks_in_either_order() {
         "minictl secret create other cluster.env",
         "grep AWS cluster.env | minictl config create other -",
         "minictl service create -d --name other --env-file cluster.env $IMAGE",
-        "minictl service update -d --label-add note=password-of-the-cluster shop_db",
+        "minictl service update -d --label-add note=password-of-the-cluster shop/db",
         "minictl compose -f shop.yml -p shop run -T -e A=password-of-the-cluster db true",
         "minictl cluster join-token manager | minictl secret create other -",
         "minictl cluster unlock-key | minictl secret create other -",
@@ -120,7 +120,7 @@ fn a_shared_password_is_a_problem_until_all_keys_are_replaced() {
     });
 
     // It goes on working, but the password spreads no further.
-    root("minictl cluster backup --take-over; minictl service update -q --force shop_db").ok();
+    root("minictl cluster backup --take-over; minictl service update -q --force shop/db").ok();
     root("minictl service create -d --name other --secret shop_keys-v1 $IMAGE")
         .refused(1, &["only managers may know"]);
 

@@ -140,14 +140,14 @@ fn search_as_each_party(cluster: &Cluster) {
     assert_marks(sh(cluster, "node3", &search(&visit)), "shop-page");
 
     let read_all = "sh -c 'cat /proc/*/environ; find / -path /proc -prune -o -path /sys -prune -o -type f -links 1 -exec cat {} +'";
-    let in_task = search(&format!("minictl service exec shop_db {read_all}"));
+    let in_task = search(&format!("minictl service exec shop/db {read_all}"));
     assert_marks(root(&in_task), "shop-page shop-secret shop-variable");
 
     let methods = "GetStack ListStacks ListServices ListTasks ListProblems ListImages Certificates \
         GetCluster ListSecrets Backup";
     let questions = format!(
         "for method in {methods}; do {}; done
-        for name in shop_db bank_db; do minictl service inspect $name; minictl service logs $name; minictl why $name; done",
+        for name in shop/db bank/db; do minictl service inspect $name; minictl service logs $name; minictl why $name; done",
         call("$method")
     );
     let reader = deploy_key(cluster, "reader --read-only");
@@ -176,8 +176,8 @@ fn search_as_each_party(cluster: &Cluster) {
             git add --all; git -c user.name=me -c user.email=me@example.org commit -qm next
             minictl follow add $PWD#main --name shop --interval 24h --allow registry=127.0.0.1:5000 \
                 --allow host=shop.test --allow backup=$top/store/volumes &&
-                minictl service exec shop_db {read_all}
-            minictl follow logs shop
+                minictl service exec shop/db {read_all}
+            minictl deployments -p shop --log
         }}
         printf 'NAME=shop\\nNODE=node2\\nIMAGE=%s\\nHOME=%s\\n' $IMAGE ${{top#/}} >.env; ln -s .. link
         for source in 'file: link/root-key' 'file: ~/bank-marks' \"file: $top/cluster.env\" \

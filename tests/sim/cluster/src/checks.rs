@@ -11,7 +11,10 @@ use crate::runtime;
 
 /// Faults that a retry or a repair would hide, and the words by which the log shows them.
 const HIDDEN_FAULTS: [(&str, &str); 3] = [
-    ("a node that works was marked as down", "silent too long"),
+    (
+        "a node that works was marked as down",
+        "heartbeat timed out",
+    ),
     ("a manager has failed", "this manager had to stop"),
     (
         "a change of the managers has not waited for the previous one",

@@ -151,7 +151,7 @@ impl Cluster {
         serde_json::from_slice(&saved.expect("a state")).expect("JSON")
     }
 
-    /// Returns the boot ID of a host. With another one, a test would be turned away as its clone.
+    /// Returns the boot ID of a host. With another one, a test would be refused as its clone.
     pub fn boot_id(&self, name: &str) -> u64 {
         let text = fs::read_to_string(self.get(name).home.join("run/boot-id"));
         text.expect("a boot ID").parse().expect("a number")

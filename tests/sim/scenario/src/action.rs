@@ -48,7 +48,7 @@ pub enum Action {
     },
     /// `stack up --detach` of a stack with each of these files.
     DeployEach(String, Vec<File>),
-    /// `stack rollback` of the stack with this name.
+    /// `rollback` of the stack with this name.
     Rollback(String),
     /// `stack down` of the stack with this name.
     RemoveStack(String),

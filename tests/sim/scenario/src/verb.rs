@@ -145,7 +145,7 @@ pub(crate) const VERBS: &[Entry] = {
         entry(Verb::UpPrune, "up-prune", NameAndEdits, (12, 12), &["stack up"]),
         entry(Verb::Push, "push", NameAndEdits, (0, 8), &["follow add"]),
         entry(Verb::KeepFailing, "keep-failing", Name, (1, 1), &["stack up"]),
-        entry(Verb::Rollback, "rollback", Name, (6, 6), &["stack rollback"]),
+        entry(Verb::Rollback, "rollback", Name, (6, 6), &["rollback"]),
         entry(Verb::Down, "down", Name, (4, 4), &["stack down"]),
         entry(Verb::ScaleToZero, "scale-to-0", Name, (3, 3), &["service scale"]),
         entry(Verb::ScaleToOne, "scale-to-1", Name, (10, 10), &["service scale"]),

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
+use model::swarm_name;
 use rustix::fs::{MemfdFlags, memfd_create};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -32,7 +33,8 @@ impl Minictl<'_> {
             Kind::Config,
         ] {
             for row in self.rows::<ObjectRow>(&[&kind.to_string(), "ls"])? {
-                objects.insert(kind.named(&row.name), row.label(LABEL).map(str::to_owned));
+                let object = kind.named(&swarm_name(&row.name));
+                objects.insert(object, row.label(LABEL).map(str::to_owned));
             }
         }
         Ok(objects)
@@ -54,8 +56,20 @@ impl Minictl<'_> {
         Ok(nodes.into_iter().next())
     }
 
+    /// Lists the tasks of all services, which are named as in Swarm.
     pub(super) fn tasks(&self) -> Result<Vec<TaskRow>> {
-        self.rows(&["task", "ls", "--no-trunc"])
+        let services: Vec<ObjectRow> = self.rows(&["service", "ls"])?;
+        if services.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let mut words = vec!["service", "ps", "--no-trunc"];
+        words.extend(services.iter().map(|service| service.name.as_str()));
+        let mut tasks: Vec<TaskRow> = self.rows(&words)?;
+        for task in &mut tasks {
+            task.service = swarm_name(&task.service);
+        }
+        Ok(tasks)
     }
 
     fn rows<T: DeserializeOwned>(&self, words: &[&str]) -> Result<Vec<T>> {
@@ -154,7 +168,7 @@ struct NodeRow {
     hostname: String,
 }
 
-/// Holds a row of `minictl task ls`.
+/// Holds a row of `minictl service ps`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct TaskRow {

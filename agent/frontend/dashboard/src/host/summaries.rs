@@ -192,7 +192,7 @@ pub(super) fn details(
         Subject::Task(_) => of_container(containers.first()?, problems),
         Subject::Stack(_) => group(compose_names(containers.first()?)?.0),
         Subject::Service(_) => group(compose_names(containers.first()?)?.1),
-        Subject::Site(_) | Subject::Volume(_) => return None,
+        Subject::Site(_) | Subject::Volume(_) | Subject::Build(_) => return None,
         Subject::Node(_) => Details {
             title: engine::system::name(),
             facts: vec![

@@ -41,7 +41,7 @@ impl Scope {
                 scope.services = [service.map_or_else(|| format!("/{}", task.name), name)].into();
                 scope.node = Some(task.node.clone());
             }
-            Subject::Site(_) | Subject::Volume(_) => return None,
+            Subject::Site(_) | Subject::Volume(_) | Subject::Build(_) => return None,
         }
         Some(scope)
     }

@@ -99,7 +99,13 @@ fn services(objects: &Objects, trends: &Trends, filter: &str, order: Order) -> C
         Order::Name => {
             let mut lines = Vec::new();
             for group in services.chunk_by(|one, other| one.stack == other.stack) {
-                lines.extend((!group[0].stack.is_empty()).then(|| stack_line(&group[0].stack)));
+                let ServiceSummary { stack, follows, .. } = group[0];
+                let branch = Line::new(if follows.is_empty() {
+                    String::new()
+                } else {
+                    printable(&format!("  follows {follows}"))
+                });
+                lines.extend((!stack.is_empty()).then(|| stack_line(stack).and(branch)));
                 lines.extend(group.iter().copied().map(line));
             }
             return lines;
@@ -123,13 +129,22 @@ fn service_line(name: &str, service: &ServiceSummary, usage: Option<&ServiceUsag
             binary(usage.memory_bytes as u64)
         )
     });
-    Line::new(format!(
-        "  {name}  {}/{} {state}  {}{} ",
-        service.running,
-        service.wanted,
+    let is_down = !service.is_job && service.running == 0 && service.wanted > 0;
+    let colour = if is_down || !service.problem.is_empty() {
+        Color::DarkRed
+    } else {
+        Color::Reset
+    };
+
+    Line::coloured(
+        format!("  {name}  {}/{} {state}", service.running, service.wanted),
+        colour,
+    )
+    .and(Line::new(format!(
+        "  {}{} ",
         usage.unwrap_or_default(),
         service.ports
-    ))
+    )))
     .and(Line::coloured(&service.problem, Color::DarkRed))
     .leading_to(Target::Open(Subject::Service(service.id.clone())))
 }

@@ -103,11 +103,7 @@ pub(super) fn stack_line(stack: &str) -> Line {
 
 fn task_box(task: &TaskSummary, stack: &str, width: usize, now: Timestamp) -> Column {
     let (symbol, colour) = symbol(task.phase());
-    let short = task
-        .name
-        .strip_prefix(stack)
-        .and_then(|strip_prefix| strip_prefix.strip_prefix('_'));
-    let name = Line::new(short.unwrap_or(&task.name));
+    let name = Line::new(model::short_name(stack, &task.name));
     let phase = Line::coloured(format!(" {}", task.phase().name()), colour);
     let room = width
         .saturating_sub(phase.width() + 2)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::{Chart, LogLine, Panel, Plot, Subject};
+use api::v1::DeploymentSummary;
 use crossterm::style::Color;
 use jiff::tz::TimeZone;
 use spec::Timestamp;
@@ -31,8 +32,11 @@ pub(super) fn panel(
     };
     let mut lines = vec![Line::bold(&panel.title)];
     lines.extend(
-        (!matches!(panel.subject, Subject::Node(_) | Subject::Volume(_)))
-            .then(|| choice("Logs", Target::Logs)),
+        (!matches!(
+            panel.subject,
+            Subject::Node(_) | Subject::Volume(_) | Subject::Build(_)
+        ))
+        .then(|| choice("Logs", Target::Logs)),
     );
     lines.extend(panel.shell.as_ref().map(|_| choice("Shell", Target::Shell)));
     lines.extend(
@@ -80,20 +84,62 @@ pub(super) fn panel(
         ));
         lines.extend(line.wrapped(width).into_iter().take(3));
     }
-    for deployment in &panel.deployments {
-        let at = Timestamp::from_field(deployment.at_ms).map(|at| format!(" {}", time(at, now)));
-        lines.extend([
-            Line::default(),
-            Line::bold(&deployment.title).and(Line::new(at.unwrap_or_default())),
-        ]);
-        lines.extend(
-            deployment
-                .changes
-                .iter()
-                .flat_map(|change| Line::new(change).wrapped(width)),
-        );
+    if !panel.history.is_empty() {
+        lines.extend([Line::default(), Line::bold("Deployments")]);
+    }
+    for summary in &panel.history {
+        lines.extend(deployment(summary, width, now));
+    }
+    for (title, text) in [
+        ("Last change", &panel.last_change),
+        ("Build log", &panel.log),
+    ] {
+        if !text.is_empty() {
+            lines.extend([Line::default(), Line::bold(title)]);
+        }
+        lines.extend(text.iter().flat_map(|line| Line::new(line).wrapped(width)));
     }
     lines
+}
+
+/// Draws a deployment. Its first line leads to its build log, if it has one.
+fn deployment(summary: &DeploymentSummary, width: usize, now: Timestamp) -> Column {
+    let colour = match summary.status.as_str() {
+        "running" => Color::DarkGreen,
+        "building" | "converging" => Color::DarkCyan,
+        _ if !summary.error.is_empty() => Color::DarkRed,
+        _ => Color::Reset,
+    };
+    let number = match summary.number {
+        0 => "Commit".to_owned(),
+        number => format!("Deployment {number} ({})", summary.reason),
+    };
+    let at = time(Timestamp::from_millis(summary.at_ms), now);
+    let mut title = Line::new(format!("{number} "))
+        .and(Line::coloured(&summary.status, colour))
+        .and(Line::new(format!(", {at} by {}", summary.actor)));
+    if !summary.build_id.is_empty() {
+        title = title.leading_to(Target::Open(Subject::Build(summary.build_id.clone())));
+    }
+
+    let commit = format!(
+        "{} {} ({})",
+        summary.commit, summary.subject, summary.author
+    );
+    let commit = Some(commit.as_str()).filter(|_| !summary.subject.is_empty());
+    let error = Some(summary.error.as_str()).filter(|error| !error.is_empty());
+    let changes = summary.details.iter().map(String::as_str);
+    let texts = commit
+        .into_iter()
+        .chain(error)
+        .chain(changes)
+        .chain(summary.log_tail.lines());
+
+    let below = texts.flat_map(|text| Line::new(text).wrapped(width.saturating_sub(2)));
+    [title]
+        .into_iter()
+        .chain(below.map(|line| Line::new("  ").and(line)))
+        .collect()
 }
 
 /// Draws the first line of a plot. Each character shows the highest value of its time, or a gap.

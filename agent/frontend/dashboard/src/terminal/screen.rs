@@ -202,10 +202,10 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
             .iter()
             .take(limit.saturating_sub(is_cut.into()));
         let more = headline.problem_count - problems.len();
-        for (index, problem) in problems.enumerate() {
+        for problem in problems {
             let line = Line::coloured(format!("✕ {}", problem.text), Color::DarkRed);
-            // The first one gets room for its advice.
-            if index == 0 {
+            // A problem that is cut off loses its advice, so that only happens when there are many.
+            if lines.len() <= limit + MAX_PROBLEM_LINES {
                 lines.extend(line.wrapped(width).into_iter().take(MAX_PROBLEM_LINES));
             } else {
                 lines.push(line);
@@ -332,6 +332,7 @@ mod tests {
             headline: Some(Headline::default()),
             stale: String::new(),
             may_act: true,
+            key: None,
         }
     }
 

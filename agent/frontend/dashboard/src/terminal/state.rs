@@ -133,6 +133,7 @@ impl State {
                 headline,
                 stale,
                 may_act,
+                key: _,
             } => {
                 self.clock_offset_ms = overview.now_ms - now.as_millis();
                 self.objects.apply(overview);
@@ -240,9 +241,10 @@ impl State {
                 return Vec::from_iter(target.and_then(|target| self.ask(target, action)));
             }
             (Key::Enter, Some(Target::Logs)) | (Key::Char('l'), _) => match subject {
-                Some(Subject::Node(_) | Subject::Volume(_)) | None => self.notify_failure(
-                    "Select a task, a service or a stack to see its logs.".to_owned(),
-                ),
+                Some(Subject::Node(_) | Subject::Volume(_) | Subject::Build(_)) | None => self
+                    .notify_failure(
+                        "Select a task, a service or a stack to see its logs.".to_owned(),
+                    ),
                 Some(_) if matches!(self.page.view, View::Logs(..)) => {}
                 Some(subject) => return self.open(View::Logs(subject, String::new(), 0)),
             },
@@ -331,7 +333,7 @@ impl State {
         let subject = self.subject().cloned();
         let plotted = subject
             .clone()
-            .filter(|subject| !matches!(subject, Subject::Volume(_)));
+            .filter(|subject| !matches!(subject, Subject::Volume(_) | Subject::Build(_)));
         vec![
             Effect::Send(Request::Plots {
                 subject: plotted,

@@ -11,7 +11,7 @@ const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, media type, content.
-const FILES: [(&str, &str, &str); 16] = [
+const FILES: [(&str, &str, &str); 17] = [
     (
         "/",
         "text/html; charset=utf-8",
@@ -30,6 +30,11 @@ const FILES: [(&str, &str, &str); 16] = [
         "/connection.js",
         SCRIPT,
         include_str!("../../page/connection.js"),
+    ),
+    (
+        "/deployments.js",
+        SCRIPT,
+        include_str!("../../page/deployments.js"),
     ),
     ("/dom.js", SCRIPT, include_str!("../../page/dom.js")),
     ("/lists.js", SCRIPT, include_str!("../../page/lists.js")),

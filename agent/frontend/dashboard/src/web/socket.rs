@@ -12,6 +12,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 
+use super::keys;
 use super::tokens::TokenKey;
 use crate::feed::Dashboard;
 use crate::now;
@@ -51,7 +52,7 @@ pub(super) async fn receive_token(connection: Upgraded) -> Option<(Socket, Strin
     Some((socket, token.as_str().to_owned()))
 }
 
-/// Somebody who has sent a token.
+/// A client that has sent a token or a deploy key.
 pub(super) struct Viewer<'a> {
     pub(super) dashboard: &'a Dashboard,
     pub(super) access: Access,
@@ -64,11 +65,11 @@ pub(super) struct Viewer<'a> {
 impl Viewer<'_> {
     pub(super) async fn serve(mut self, mut socket: Socket, token: &str) {
         let login = self.key.borrow_and_update().verify(token, now());
+        let is_key = keys::is_key(token);
         let goodbye = match login {
-            Err(reason) => Some((LOGIN_REFUSED, reason)),
-            Ok(_) if !self.has_seat => {
-                Some((TRY_AGAIN_LATER, "the dashboard has too many viewers"))
-            }
+            Err(reason) if !is_key => Some((LOGIN_REFUSED, reason)),
+            _ if !self.has_seat => Some((TRY_AGAIN_LATER, "the dashboard has too many viewers")),
+            Err(_) => self.serve_key(&mut socket, token).await,
             Ok(_) => {
                 tracing::info!(from = %self.peer, "a viewer has logged in to the dashboard");
                 tokio::select! {
@@ -90,6 +91,21 @@ impl Viewer<'_> {
             Some(())
         };
         let _ = timeout(CLOSE_TIMEOUT, close).await;
+    }
+
+    async fn serve_key(&self, socket: &mut Socket, text: &str) -> Option<CloseReason> {
+        let dashboard = match keys::open(self.dashboard, text).await {
+            Ok(dashboard) => dashboard,
+            Err(reason) => return Some((LOGIN_REFUSED, reason)),
+        };
+        let key = dashboard.key().map(|key| key.name.as_str());
+        tracing::info!(from = %self.peer, key, "a viewer has logged in to the dashboard");
+
+        tokio::select! {
+            reason = keys::invalidated(&dashboard) => Some((LOGIN_REFUSED, reason)),
+            goodbye = relay(socket, &dashboard, self.access) => goodbye,
+            () = dashboard.follow() => None,
+        }
     }
 }
 

@@ -86,7 +86,7 @@ fn show(event: WatchEvent, filters: &[Filter], now: Timestamp) -> Option<Value> 
     };
     let (kind, id, name) = match event.object? {
         Object::Service(service) if service.removing && action == "update" => return None,
-        Object::Service(service) => ("service", service.id, service.spec.name),
+        Object::Service(service) => ("service", service.id, model::swarm_name(&service.spec.name)),
         Object::Node(node) => ("node", node.id, node.description.hostname),
         Object::Secret(secret) => ("secret", secret.id, secret.spec.name),
         Object::Config(config) => ("config", config.id, config.spec.name),

@@ -156,10 +156,10 @@ fn list(text: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
-/// `blog_` for a service of the stack `blog`; empty outside of stacks.
+/// `blog/` for a service of the stack `blog`; empty outside of stacks.
 fn stack_prefix(spec: &ServiceSpec) -> String {
     let stack = spec.labels.get(STACK_LABEL);
-    stack.map(|stack| format!("{stack}_")).unwrap_or_default()
+    stack.map(|stack| format!("{stack}/")).unwrap_or_default()
 }
 
 /// Adds the dependencies in `text` to a spec. In a stack, names are those of its file, and `/NAME`

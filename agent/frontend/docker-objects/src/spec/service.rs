@@ -41,7 +41,7 @@ pub(super) fn read(spec: docker::ServiceSpec, names: &Names) -> Result<ServiceSp
 
 pub(super) fn show(spec: &ServiceSpec, names: &Names) -> docker::ServiceSpec {
     docker::ServiceSpec {
-        name: Some(spec.name.clone()),
+        name: Some(model::swarm_name(&spec.name)),
         labels: Some(labels::show(spec).into_iter().collect()),
         task_template: Some(task::show(&spec.task, names)),
         mode: spec.mode.as_ref().map(show_mode),

@@ -15,7 +15,7 @@
 //! | bridges do not see each other, outsiders reach only published ports, `internal` | `forward` |
 //! | packets that claim 127/8 and come from a wire, which `route_localnet` would let in | `guard` |
 //! | packets of an encrypted network leave by their bridge or encrypted | `leave` |
-//! | clients whose address an endpoint can't see | [`strangers`] |
+//! | clients whose address an endpoint can't see | [`external`] |
 //! | the metadata services of clouds | [`metadata`] |
 //! | names: a gateway's port 53 is the resolver's | `ports`, as for every published port of one address |
 
@@ -28,7 +28,7 @@ use spec::own_ports::RESOLVER_PORT;
 use super::clause::{Clause, Is};
 use super::table::{Chain, Datum, Element, Hook, HookPoint, LOOPBACK, NAME, Set, Table, Type};
 use super::wire::Family;
-use super::{metadata, strangers};
+use super::{external, metadata};
 use crate::model::{Driver, Endpoint, Network, PortMapping};
 use crate::protocol::Protocol;
 use crate::targets::{Target, targets};
@@ -217,7 +217,7 @@ impl Ruleset {
             ],
         };
 
-        table.chains.push(strangers::chain(family));
+        table.chains.push(external::chain(family));
         metadata::add_to(&mut table, all, endpoints);
         if !encrypted.is_empty() {
             table.chains.push(Chain {

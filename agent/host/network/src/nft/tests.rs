@@ -185,7 +185,7 @@ fn the_table_of_three_networks() {
 		ip saddr 127.0.0.0/8 oifname "mini-0123456789" masquerade
 	}
 
-	chain strangers {
+	chain external {
 		type nat hook postrouting priority srcnat - 1; policy accept;
 		ip saddr 127.127.0.1 oifname != "lo" snat to 240.0.0.1
 		iifname . oifname @inside return

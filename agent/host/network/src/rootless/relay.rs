@@ -2,7 +2,7 @@
 //!
 //! A socket belongs to the namespace in which it was created. So the caller binds the ports, and a
 //! thread that has entered the private namespace runs the [`Proxy`]. An endpoint sees its gateway
-//! for a client on the loopback, and the address of strangers for any other.
+//! for a client on the loopback, and the address of external clients for any other.
 
 use std::collections::BTreeMap;
 use std::fs::File;

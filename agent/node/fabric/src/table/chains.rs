@@ -143,11 +143,11 @@ pub(super) fn untrack_incoming(own: Ipv4Addr) -> Vec<Clause> {
     ]
 }
 
-/// Returns the rules that drop VXLAN packets from strangers. Only hosts may send our VXLAN packets,
+/// Returns the rules that drop VXLAN packets from outside. Only hosts may send our VXLAN packets,
 /// whatever the firewall allows: any other sender could enter every unencrypted network. The kernel
 /// decapsulates packets to any local address, broadcasts too, so all are covered. Other VXLAN, such
 /// as Docker Swarm's, passes unless an endpoint sends it.
-pub(super) fn drop_vxlan_of_strangers(fabric: &Fabric) -> Vec<Vec<Clause>> {
+pub(super) fn drop_external_vxlan(fabric: &Fabric) -> Vec<Vec<Clause>> {
     let [port, id] = our_vxlan();
     let mut rules = Vec::new();
     if fabric.tunnels_plain() {
@@ -484,7 +484,7 @@ pub(super) fn masquerade_forwarded(fabric: &Fabric) -> Vec<Vec<Clause>> {
         vec![
             Clause::OutLink(Is::Same, transport.link().to_owned()),
             Clause::Translated(true),
-            Clause::FromAddress(network::STRANGER_IPV6.into()),
+            Clause::FromAddress(network::EXTERNAL_IPV6.into()),
         ]
     }));
     rules

@@ -117,7 +117,7 @@ pub(crate) fn of(fabric: &Fabric, departed: &BTreeSet<Ipv4Addr>) -> Table {
             INPUT => drop(
                 chain
                     .rules
-                    .splice(0..0, chains::drop_vxlan_of_strangers(fabric)),
+                    .splice(0..0, chains::drop_external_vxlan(fabric)),
             ),
             FORWARD => drop(chain.rules.splice(0..0, chains::drop_forwarded_vxlan())),
             LAST => chain.rules.insert(0, network::translate_proxied()),

@@ -95,7 +95,7 @@ pub(crate) struct TaskEvidence {
     /// One bit for each of the last requests, which is set if it has failed.
     recent: AtomicU32,
     /// Whether it is new in an update, and has yet to answer a probe well.
-    is_on_probation: AtomicBool,
+    is_unverified: AtomicBool,
     slow_path: Mutex<Findings>,
 }
 
@@ -194,13 +194,13 @@ impl TaskEvidence {
 
         let is_updated = service.was_updated_lately() && is_recent(&service.good_probe_at);
         let has_answered = findings.answers.good_probes > 0;
-        self.is_on_probation
+        self.is_unverified
             .store((is_updated || has_baseline) && !has_answered, Relaxed);
     }
 
     /// Whether visitors are kept from it.
-    pub(crate) fn is_on_probation(&self) -> bool {
-        self.is_on_probation.load(Relaxed)
+    pub(crate) fn is_unverified(&self) -> bool {
+        self.is_unverified.load(Relaxed)
     }
 
     pub(crate) fn begin_wait(&self, upload: Option<Arc<Progress>>) -> Arc<Wait> {

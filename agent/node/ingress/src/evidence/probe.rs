@@ -67,7 +67,7 @@ impl FrontPage {
     /// Begins to probe the tasks that need it. Call it after each change, and every second.
     pub(crate) fn start_probes(self: &Arc<Self>) {
         for backend in &self.target.backends {
-            self.end_unwatched_probation(backend);
+            self.accept_if_unwatched(backend);
             if self.needs_probe(backend)
                 && !std::mem::replace(&mut lock(&backend.evidence.slow_path).has_prober, true)
             {
@@ -80,13 +80,13 @@ impl FrontPage {
         &self.target.counters.evidence
     }
 
-    /// If nobody judges the update, nobody would replace a task that stays on probation.
-    fn end_unwatched_probation(&self, backend: &Backend) {
+    /// If nobody judges the update, nobody would replace a task that stays unverified.
+    fn accept_if_unwatched(&self, backend: &Backend) {
         let ready_since = lock(&backend.evidence.slow_path).ready_since;
         if !self.service().is_watched()
             && ready_since.is_some_and(|since| clock::now() > since + WATCH_MS)
         {
-            backend.evidence.is_on_probation.store(false, Relaxed);
+            backend.evidence.is_unverified.store(false, Relaxed);
         }
     }
 
@@ -104,8 +104,7 @@ impl FrontPage {
             let findings = lock(&task.slow_path);
             findings.doubtful > 0 || findings.awaits_recovery
         };
-        self.is_for(backend)
-            && (self.service().is_watched() || task.is_on_probation() || is_in_doubt)
+        self.is_for(backend) && (self.service().is_watched() || task.is_unverified() || is_in_doubt)
     }
 
     async fn keep_probing(self: Arc<Self>, backend: Arc<Backend>) {
@@ -134,7 +133,7 @@ impl FrontPage {
     }
 
     fn pause(&self, backend: &Backend) -> Duration {
-        if backend.evidence.is_on_probation() {
+        if backend.evidence.is_unverified() {
             WATCH_PAUSE
         } else if self.service().is_watched() {
             let tasks = u32::try_from(self.target.backends.len()).unwrap_or(u32::MAX);
@@ -222,7 +221,7 @@ impl FrontPage {
                     findings.answers.recoveries += 1;
                 }
                 self.service().good_probe_at.store(clock::now(), Relaxed);
-                task.is_on_probation.store(false, Relaxed);
+                task.is_unverified.store(false, Relaxed);
             }
             Outcome::Failed => findings.answers.failed_probes += 1,
             Outcome::Unanswered => findings.answers.unanswered_probes += 1,

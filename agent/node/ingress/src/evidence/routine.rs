@@ -147,7 +147,7 @@ impl Routine {
         let is_watched = self.target.counters.evidence.is_watched();
         // The release that has brought such a task probes it already.
         if history.is_open
-            || self.backend.evidence.is_on_probation()
+            || self.backend.evidence.is_unverified()
             || !history.is_due(Instant::now(), is_watched)
         {
             return;

@@ -128,7 +128,7 @@ async fn attempts(
         };
 
         let chosen = choose(target, &request, &tried)
-            .filter(|backend| !(backend.evidence.is_on_probation() && may_wait()));
+            .filter(|backend| !(backend.evidence.is_unverified() && may_wait()));
         let mut reason = Failure::NoTask;
         if let Some(backend) = chosen {
             record.give_to(backend, request.body());
@@ -153,7 +153,7 @@ async fn attempts(
             .backends
             .iter()
             .filter(|backend| {
-                !backend.departure.is_withdrawn() && !backend.evidence.is_on_probation()
+                !backend.departure.is_withdrawn() && !backend.evidence.is_unverified()
             })
             .all(|backend| tried.iter().any(|other| Arc::ptr_eq(backend, other)));
         // A request that no task has seen waits without using up its retries.

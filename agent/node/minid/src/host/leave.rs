@@ -191,7 +191,7 @@ async fn leave_group(member: &Member) {
     }
 
     tracing::warn!(
-        "no manager noted that this one leaves: remove it there with `minictl node demote` and `minictl node rm`"
+        "could not tell a manager that this one leaves: remove it there with `minictl node demote` and `minictl node rm`"
     );
 }
 
@@ -211,7 +211,7 @@ pub(super) async fn report_departure(member: &Member, goodbye: GoodbyeRequest) {
     });
     if !matches!(answer.await, Some(Ok(()))) {
         tracing::warn!(
-            "no manager noted that this node has left: remove it there with `minictl node rm`"
+            "could not tell a manager that this node has left: remove it there with `minictl node rm`"
         );
     }
 }

@@ -99,7 +99,8 @@ fn add(all: &mut NetworkNames, network: &Network, service: &ServiceEndpoints, on
                 EndpointState::Ready => ready.insert(address),
                 EndpointState::Draining => draining.insert(address),
             };
-            let long = format!("{}.{}", endpoint.name, all.network).to_ascii_lowercase();
+            let task = model::swarm_name(&endpoint.name);
+            let long = format!("{task}.{}", all.network).to_ascii_lowercase();
             all.addresses.insert(address, long);
             if has_ipv6 {
                 add_ipv6(all, network, address);

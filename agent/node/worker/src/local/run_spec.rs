@@ -140,7 +140,7 @@ pub(super) fn with_template_values<T>(
         slot => slot.to_string(),
     };
     action(&TemplateValues {
-        service: (&task.service_id, &assigned.revision.service_name),
+        service: (&task.service_id, &assigned.swarm_service()),
         task: (&task.id, &assigned.container_name()),
         slot: &slot,
         node: (&node.id, &node.hostname),
@@ -185,6 +185,7 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
     labels.extend(task.is_restart.then_some((RESTART_LABEL, "true")));
 
     let compose_name = assigned.compose_name();
+    let swarm_service = assigned.swarm_service();
     match &compose_name {
         Some(compose_name) => labels.push((COMPOSE_NAME_LABEL, compose_name)),
         None => labels.extend([
@@ -192,7 +193,7 @@ fn labels(assigned: &AssignedTask, node: &NodeInfo, name: &str) -> BTreeMap<Stri
             ("com.docker.swarm.task.id", &task.id),
             ("com.docker.swarm.task.name", name),
             ("com.docker.swarm.service.id", &task.service_id),
-            ("com.docker.swarm.service.name", service),
+            ("com.docker.swarm.service.name", &swarm_service),
             ("com.docker.swarm.node.id", &node.id),
         ]),
     }
@@ -236,7 +237,7 @@ fn name_networks(assigned: &AssignedTask, networks: &mut [NetworkAttach]) -> Res
 
 /// The service's names: whole, within its stack, of its tasks; and those that it was given.
 fn aliases(assigned: &AssignedTask, attachment: &model::NetworkAttachment) -> Vec<String> {
-    let service = assigned.revision.service_name.as_str();
+    let service = &*assigned.swarm_service();
     let short = assigned.names_in_stack().map(|(_, short)| short);
     let short = short.filter(|short| *short != service && !attachment.hides_service_name);
 

@@ -13,7 +13,7 @@ use super::{EngineExecutor, Inner};
 use crate::executor::{Container, Executor, GraceExtension};
 use crate::failure::{Failure, absent, ended_is_fine};
 
-/// How often it is decided again whether a container in overtime may go on.
+/// How often it is decided again whether a container with an extended grace period may go on.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 impl EngineExecutor {

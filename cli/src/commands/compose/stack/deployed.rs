@@ -76,8 +76,7 @@ impl Stack {
 
     /// Returns the name that the files have for a service or task of the cluster.
     pub(crate) fn short_name<'a>(&self, full: &'a str) -> &'a str {
-        let rest = full.strip_prefix(&self.name);
-        rest.and_then(|rest| rest.strip_prefix('_')).unwrap_or(full)
+        model::short_name(&self.name, full)
     }
 
     /// Finds a service by its name in the files.
@@ -166,7 +165,7 @@ impl Stack {
             }
             let number = index.map(|index| format!(" number {index}"));
             return Err(Failure::new(format!(
-                "service {name} has no running task{}; see `minictl why {}_{name}`",
+                "service {name} has no running task{}; see `minictl why {}/{name}`",
                 number.unwrap_or_default(),
                 self.name
             )));

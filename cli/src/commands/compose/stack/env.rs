@@ -1,9 +1,9 @@
-//! `minictl env`, also `minictl compose env`.
+//! `minictl env`.
 
 use std::collections::BTreeMap;
 
 use api::v1::{GetVariablesRequest, SetVariablesRequest};
-use client::Endpoint;
+
 use console::print_stderr;
 use follow::Store;
 use model::following::{
@@ -33,6 +33,15 @@ pub(super) fn env(
         old.extend(stack.client.get_variables(request)?.values);
     }
 
+    if args.accept {
+        stack.client.set_variables(SetVariablesRequest {
+            stack: stack.name.clone(),
+            accept: true,
+            ..SetVariablesRequest::default()
+        })?;
+        print(&format!("The variables of {} are accepted.\n", stack.name))?;
+        return Ok(0);
+    }
     if args.variables.is_empty() && args.from.is_empty() && args.unset.is_empty() {
         print(
             &old.keys()
@@ -40,11 +49,6 @@ pub(super) fn env(
                 .collect::<String>(),
         )?;
         return Ok(0);
-    }
-    if matches!(invocation.endpoint(), Endpoint::Key(_)) {
-        return Err(Failure::new(
-            "a deploy key can use the variables, but not change them; run this on a manager, or over ssh",
-        ));
     }
 
     let name = &stack.name;
@@ -65,6 +69,7 @@ pub(super) fn env(
         stack: name.clone(),
         set: set.into_iter().collect(),
         unset: args.unset.clone(),
+        accept: false,
     })?;
 
     match release {
@@ -80,7 +85,7 @@ pub(super) fn env(
             let code = check_and_report(&store, name, &request)?;
             if code != 0 && stack.is_deployed() {
                 console::warn(&format!(
-                    "{name} still has its old values; to give the new ones to the commit that runs, see `minictl compose -p {name} history`, and run `minictl follow now --commit ID {name}`"
+                    "{name} still has its old values; to give the new ones to the commit that runs, see `minictl deployments -p {name}`, and run `minictl follow now --commit ID {name}`"
                 ));
             }
             Ok(code)

@@ -114,7 +114,7 @@ pub(super) fn events(
     // These may be deployed while the command runs.
     if let Some(files) = &selection.files {
         let described = project::select(files, &services, false)?.into_iter();
-        shown.extend(described.map(|one| format!("{}_{}", stack.name, one.name)));
+        shown.extend(described.map(|one| model::full_name(&stack.name, &one.name)));
     }
 
     let client = invocation.client()?;

@@ -6,7 +6,7 @@
 mod access;
 mod cp;
 mod deployed;
-mod deployments;
+
 mod down;
 mod env;
 mod exec;
@@ -14,6 +14,7 @@ mod first;
 mod information;
 mod logs;
 mod operation;
+mod plan;
 mod ps;
 mod restart;
 mod start;
@@ -42,17 +43,11 @@ pub(super) fn perform(
 ) -> Outcome {
     use ComposeCommand as Verb;
 
-    let is_plan = matches!(command, Verb::Plan(_)) || source.args.dry_run;
     let stored = if stack.has_cluster {
-        stored_variables(&stack.client, &stack.name, is_plan)?
+        stored_variables(&stack.client, &stack.name)?
     } else {
         BTreeMap::new()
     };
-    if matches!(command, Verb::Rollback(_)) && !stored.is_empty() {
-        console::print_stderr(
-            "The variables of `minictl env` are not rolled back: the next deployment has their stored values again.\n",
-        );
-    }
     let source = &source.with_stored(stored)?;
 
     let instead = match command {
@@ -84,9 +79,7 @@ pub(super) fn perform(
         Verb::Scale(args) => return restart::scale(args, stack, source),
         Verb::Stats(args) => return stats::stats(args, stack),
         Verb::Top(args) => return top::top(args, stack),
-        Verb::Plan(args) => return deployments::plan(&args, stack, source, invocation),
-        Verb::History(args) => return deployments::history(&args, stack),
-        Verb::Rollback(args) => return deployments::roll_back(&args, stack, source, invocation),
+        Verb::Plan(args) => return plan::plan(&args, stack, source, invocation),
         Verb::Adopt(_) => "there is nothing to move",
         Verb::Attach(_) => "use `minictl compose logs -f` or `minictl compose exec`",
         Verb::Commit(_) | Verb::Export(_) => "use `minictl compose cp`",

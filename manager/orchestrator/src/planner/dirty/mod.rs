@@ -121,6 +121,7 @@ impl Dirty {
                     .extend(services.map(|service| service.id.clone()));
             }
             EventObject::Alerting(_)
+            | EventObject::Build(_)
             | EventObject::Following(_)
             | EventObject::Config(_)
             | EventObject::SiteCertificate(_)

@@ -112,6 +112,7 @@ fn based(mut change: Change, view: &View) -> Change {
     match &mut change.action {
         Some(Action::Update(Object { kind: Some(kind) })) => match kind {
             Kind::Alerting(_) | Kind::Cluster(_) | Kind::Following(_) => {}
+            Kind::Build(build) => base(view.builds(), build),
             Kind::Node(node) => base(view.nodes(), node),
             Kind::Task(task) => base(view.tasks(), task),
             Kind::Config(config) => base(view.configs(), config),
@@ -173,6 +174,7 @@ fn name(change: &Change) -> Option<(u32, String)> {
         Kind::Cluster(cluster) => of(cluster),
         Kind::Alerting(alerting) => of(alerting),
         Kind::Following(following) => of(following),
+        Kind::Build(build) => of(build),
         Kind::Node(node) => of(&**node),
         Kind::Task(task) => of(task),
         Kind::Config(config) => of(config),

@@ -210,5 +210,5 @@ fn a_task_that_never_got_ready_gets_no_time_to_finish() {
     world.up(web("v3", 1));
     world.settle();
     let task = world.state.tasks().get(&starting).unwrap();
-    assert!(!task.stop_terms.unwrap().allows_overtime);
+    assert!(!task.stop_terms.unwrap().allows_extension);
 }

@@ -11,8 +11,8 @@ use super::Step;
 use super::members::is_at_work;
 use super::sites::SiteJudge;
 use super::tasks::{Fault, FaultKind};
+use crate::service::extension::is_in_background;
 use crate::service::listening::takes_connections;
-use crate::service::overtime::is_in_background;
 use crate::service::slots::{self, is_runnable};
 use crate::service::{self, proof};
 use crate::sides::Part;
@@ -58,7 +58,7 @@ impl Step<'_, '_> {
         let is_kept =
             fault.kind == FaultKind::Tasks && culprit.is_some_and(|member| member.keeps_failure);
         let outcome = match fault.kind {
-            FaultKind::Overtaken => DeploymentOutcome::Replaced,
+            FaultKind::Superseded => DeploymentOutcome::Replaced,
             FaultKind::Answers => DeploymentOutcome::RequestsFailed,
             FaultKind::Tasks | FaultKind::RolledBack => DeploymentOutcome::Failed,
         };
@@ -250,7 +250,7 @@ impl Step<'_, '_> {
         }
 
         let outcome = match fault.kind {
-            FaultKind::Overtaken => DeploymentOutcome::Replaced,
+            FaultKind::Superseded => DeploymentOutcome::Replaced,
             _ => DeploymentOutcome::RolledBack,
         };
         self.release.failure = Some(ReleaseFailure {

@@ -41,7 +41,7 @@ pub(super) enum FaultKind {
     /// The service is a site that answers worse than before.
     Answers,
     /// A later command has changed the service.
-    Overtaken,
+    Superseded,
 }
 
 /// The state of the new tasks of several services.
@@ -204,7 +204,7 @@ fn later_command(view: &View, deployment: &Deployment, release: &Release) -> Opt
     let fault = |name: &str, what: &str| Fault {
         service: name.to_owned(),
         reason: format!("{name} was {what} by a later command"),
-        kind: FaultKind::Overtaken,
+        kind: FaultKind::Superseded,
     };
 
     deployment.generations.iter().find_map(|(name, generation)| {

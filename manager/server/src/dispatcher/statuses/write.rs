@@ -9,7 +9,7 @@ use super::PendingReport;
 use super::report::{Report, check_report};
 use crate::manager::Manager;
 
-/// How often to retry a transaction that was overtaken.
+/// How often to retry a transaction after a conflict.
 const ATTEMPTS: usize = 10;
 
 /// Writes reports until it is stopped. Runs on the leader of this term.
@@ -50,7 +50,7 @@ async fn write_together(manager: Manager, term: u64, batch: Vec<(String, Pending
                     break;
                 }
                 Some(refusal) if refusal.kind() == RefusalKind::Fenced => break,
-                // The write was overtaken, or a task is gone, so reports are compared with the
+                // The write had a conflict, or a task is gone, so reports are compared with the
                 // current state.
                 Some(_) => {}
             },

@@ -137,6 +137,7 @@ impl Topology {
                 | EventObject::ClusterImage(_)
                 | EventObject::Alerting(_)
                 | EventObject::Following(_)
+                | EventObject::Build(_)
                 | EventObject::DataClaim(_)
                 | EventObject::Volume(_)
                 | EventObject::VolumeOperation(_) => {}

@@ -1,10 +1,11 @@
-//! The details of one node, stack, service or task.
+//! The details of one node, stack, build, service or task.
 
 use std::cmp::Reverse;
 
 use api::overview::Subject;
-use api::v1::{DeploymentDiff, Details, Fact, Link, PeerPath, SubjectRef};
-use model::{Health, Node, Service, Stack, Task};
+use api::v1::{DeploymentSummary, Details, Fact, Link, PeerPath, SubjectRef};
+use model::following::Follower;
+use model::{Build, Health, Node, Service, Stack, Task};
 use orchestrator::status::ServiceStatus;
 use spec::Timestamp;
 use store::View;
@@ -13,9 +14,9 @@ use tonic::Status;
 use super::summaries::ports;
 use super::tasks::{slot_of, summary};
 use crate::clock::now;
-use crate::handlers::paths;
 use crate::handlers::problems::Problems;
 use crate::handlers::problems::status_of;
+use crate::handlers::{history, paths};
 use crate::manager::Manager;
 use crate::node_requests::exec::health_results;
 
@@ -23,8 +24,24 @@ use crate::node_requests::exec::health_results;
 /// run yet come first.
 const MAX_TASKS: usize = 10;
 
+/// How many lines of a running build its stack shows.
+const LOG_TAIL: usize = 6;
+
+/// Who is to see the details.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// An administrator, or a key that may deploy.
+    Operator,
+    /// A read-only key, which sees nothing that a variable may have filled.
+    Reader,
+}
+
 /// Fails with `NOT_FOUND` if the subject no longer exists.
-pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<Details, Status> {
+pub(crate) async fn details(
+    manager: &Manager,
+    request: SubjectRef,
+    audience: Audience,
+) -> Result<Details, Status> {
     let subject = request
         .subject
         .ok_or_else(|| Status::invalid_argument("no subject given"))?;
@@ -36,14 +53,25 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
             let measured = manager.dispatcher().measurements();
             of_node(node, &paths::of_node(&view, &measured, node))
         }
-        Subject::Stack(name) => of_stack(
-            &view,
-            view.stacks().named(name).ok_or_else(|| gone("stack"))?,
-        ),
+        Subject::Stack(name) => {
+            let stack = view.stacks().named(name).ok_or_else(|| gone("stack"))?;
+            let mut history = history::summaries(manager, &view, name);
+            for summary in &mut history {
+                match audience {
+                    Audience::Operator => add_changes_and_log(&view, stack, summary),
+                    Audience::Reader => summary.build_id.clear(),
+                }
+            }
+            Details {
+                history,
+                ..of_stack(&view, stack)
+            }
+        }
+        Subject::Build(id) => of_build(view.builds().get(id).ok_or_else(|| gone("build"))?),
         Subject::Service(id) => {
             let service = view.services().get(id).ok_or_else(|| gone("service"))?;
             let status = status_of(&view, service, now(), &Problems::of(&view, manager));
-            of_service(&view, service, &status, now())
+            of_service(&view, service, &status, audience, now())
         }
         Subject::Site(_) | Subject::Volume(_) => {
             return Err(Status::invalid_argument(
@@ -58,6 +86,7 @@ pub(crate) async fn details(manager: &Manager, request: SubjectRef) -> Result<De
                 .ok_or_else(|| gone("task"))?;
             let mut details = of_task(&view, service, task, now());
             if task.is_live()
+                && audience == Audience::Operator
                 && task.status.health() != Health::Unprobed
                 && let Some(node) = view.nodes().get(&task.node_id)
             {
@@ -99,35 +128,116 @@ fn of_node(node: &Node, paths: &[PeerPath]) -> Details {
 fn of_stack(view: &View, stack: &Stack) -> Details {
     let mut services: Vec<_> = view.services_of(&stack.id).collect();
     services.sort_by_key(|service| &service.spec.name);
-    let mut deployments: Vec<_> = view.deployments_of(&stack.id).collect();
-    deployments.sort_by_key(|deployment| Reverse(deployment.number));
-    let diffs = deployments.iter().enumerate().map(|(index, deployment)| {
-        let changes = |before| orchestrator::stack::changes(before, &deployment.spec.services);
-        DeploymentDiff {
-            title: format!("Deployment {} ({})", deployment.number, deployment.reason),
-            at_ms: deployment.meta.created_at.as_millis(),
-            changes: match deployments.get(index + 1) {
-                Some(before) if before.number + 1 == deployment.number => {
-                    changes(&before.spec.services)
-                }
-                None if deployment.number == 1 => changes(&[]),
-                _ => vec!["earlier deployments are no longer kept".to_owned()],
-            },
-        }
-    });
-    Details {
+    let mut details = Details {
         title: stack.name.clone(),
-        facts: vec![Fact::new("Deployment", stack.deployment)],
         links: services
             .into_iter()
             .map(|service| service_link(service))
             .collect(),
-        deployments: diffs.collect(),
+        ..Details::default()
+    };
+
+    let followers = view.following().map(|all| &all.followers);
+    let Some((all, own)) = followers.and_then(|all| Some((all, all.get(&stack.name)?))) else {
+        return details;
+    };
+    details.facts = follower_facts(own);
+
+    // The previews of an application are those of the same files.
+    let is_preview = |name: &str, other: &Follower| {
+        own.preview.is_none()
+            && other.preview.is_some()
+            && other.spec.repository == own.spec.repository
+            && other.spec.directory == own.spec.directory
+            && view.stacks().named(name).is_some()
+    };
+    for (name, preview) in all.iter().filter(|(name, other)| is_preview(name, other)) {
+        let label = format!("Preview of {}", preview.spec.short_reference());
+        details
+            .links
+            .push(Link::new(Subject::Stack(name.clone()), label));
+    }
+    details
+}
+
+fn follower_facts(follower: &Follower) -> Vec<Fact> {
+    let spec = &follower.spec;
+    let paused = if follower.paused { " (paused)" } else { "" };
+    let host = follower
+        .preview
+        .as_ref()
+        .and_then(|preview| preview.host.as_deref());
+
+    let mut facts = vec![
+        Fact::new("Follows", format!("{}{paused}", spec.short_reference())),
+        Fact::new("Repository", &spec.repository),
+        Fact::new("Directory", &spec.directory),
+        Fact::new("Preview at", host.unwrap_or_default()),
+    ];
+    facts.extend(follower.outage.iter().map(|outage| {
+        Fact::at(
+            "Problem",
+            "the repository can't be read",
+            outage.since.as_millis(),
+        )
+    }));
+    facts
+}
+
+fn add_changes_and_log(view: &View, stack: &Stack, summary: &mut DeploymentSummary) {
+    let services = |number| {
+        let deployment = view
+            .deployments()
+            .get(&model::Deployment::id_of(&stack.id, number));
+        deployment.map(|deployment| deployment.spec.services.as_slice())
+    };
+    let before = match summary.number {
+        0 => None,
+        1 => Some(&[][..]),
+        number => services(number - 1),
+    };
+    if let Some((before, after)) = before.zip(services(summary.number)) {
+        summary.details = orchestrator::stack::changes(before, after);
+    }
+
+    let build = view.builds().get(&summary.build_id);
+    if let Some(running) = build.filter(|build| build.ended_at.is_none()) {
+        let lines: Vec<&str> = running.log.lines().collect();
+        summary.log_tail = lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n");
+    }
+}
+
+fn of_build(build: &Build) -> Details {
+    let started_ms = build.meta.created_at.as_millis();
+    let result = match (build.ended_at, &build.error) {
+        (None, _) => Fact::at("Result", "running", started_ms),
+        (Some(_), Some(error)) => Fact::new("Result", format!("failed: {error}")),
+        (Some(_), None) => Fact::new("Result", "succeeded"),
+    };
+
+    Details {
+        title: format!("{:.7} of {}", build.commit, build.stack),
+        facts: vec![
+            Fact::new("Subject", &build.subject),
+            Fact::new("Author", &build.author),
+            result,
+        ],
+        links: vec![Link::new(
+            Subject::Stack(build.stack.clone()),
+            format!("Stack {}", build.stack),
+        )],
+        log: build.log.lines().map(str::to_owned).collect(),
         ..Details::default()
     }
 }
 
-fn of_service(view: &View, service: &Service, status: &ServiceStatus, now: Timestamp) -> Details {
+fn of_service(
+    view: &View,
+    service: &Service,
+    status: &ServiceStatus,
+    audience: Audience,
+    now: Timestamp,
+) -> Details {
     let mut facts = vec![
         Fact::new(
             "Tasks",
@@ -151,9 +261,14 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now: Times
         .env
         .iter()
         .filter_map(|variable| variable.split('=').next());
+    if audience == Audience::Operator {
+        facts.push(Fact::new("Command", command.join(" ").trim()));
+        facts.push(Fact::new(
+            "Variables",
+            variables.collect::<Vec<_>>().join(", "),
+        ));
+    }
     facts.extend([
-        Fact::new("Command", command.join(" ").trim()),
-        Fact::new("Variables", variables.collect::<Vec<_>>().join(", ")),
         Fact::new(
             "Resources",
             orchestrator::service::resources(&service.spec.task.resources),
@@ -183,20 +298,18 @@ fn of_service(view: &View, service: &Service, status: &ServiceStatus, now: Times
         .take(MAX_TASKS)
         .chain(ended.into_iter().take(MAX_TASKS));
     let tasks = tasks.map(|task| task_link("Task", view, service, task, now));
-    let last_change = service.previous.as_ref().map(|previous| DeploymentDiff {
-        title: "Last change".to_owned(),
-        at_ms: 0,
-        changes: orchestrator::service::changes(previous, &service.spec),
-    });
-    let rollback = service
+    let previous = service
         .previous
         .as_ref()
-        .map(|previous| orchestrator::service::changes(&service.spec, previous));
+        .filter(|_| audience == Audience::Operator);
+    let last_change =
+        previous.map(|previous| orchestrator::service::changes(previous, &service.spec));
+    let rollback = previous.map(|previous| orchestrator::service::changes(&service.spec, previous));
     Details {
         title: service.spec.name.clone(),
         facts,
         links: stack_link(view, service).into_iter().chain(tasks).collect(),
-        deployments: last_change.into_iter().collect(),
+        last_change: last_change.unwrap_or_default(),
         rollback: rollback.unwrap_or_default(),
         ..Details::default()
     }

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-pub(super) use details::details;
+pub(super) use details::{Audience, details};
 
 use super::problems::{Problems, status_of};
 use super::{certificates, diagnose, node_view, volumes};
@@ -58,6 +58,7 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
     let mut sent = Sent::default();
     let mut problems = Problems::default();
     let mut refreshed: Option<Instant> = None;
+    let mut branches = BTreeMap::new();
     // Summarize only when there is room, so that a slow client gets fewer messages and no stale
     // ones.
     while let Ok(permit) = sender.reserve().await {
@@ -77,6 +78,9 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
         let mut changed = batches
             .filter(|_| !message.complete)
             .and_then(|batches| changed_services(batches.iter().flat_map(|batch| batch.iter())));
+        // No event announces a new follower.
+        let earlier_branches = std::mem::replace(&mut branches, followed_branches(&view));
+        changed = changed.filter(|_| earlier_branches == branches);
         if changed.is_none() || refreshed.is_some_and(|at| at.elapsed() >= REFRESH) {
             refreshed = Some(started);
             let before = std::mem::replace(&mut problems, Problems::of(&view, manager));
@@ -107,6 +111,14 @@ async fn send_changes(manager: &Manager, sender: &mpsc::Sender<Result<Overview, 
             return;
         }
     }
+}
+
+/// Returns the reference that each follower follows, by the name of its application.
+fn followed_branches(view: &View) -> BTreeMap<String, String> {
+    let followers = view.following().into_iter().flat_map(|all| &all.followers);
+    followers
+        .map(|(name, follower)| (name.clone(), follower.spec.reference.clone()))
+        .collect()
 }
 
 /// Returns the IDs of the services with probes or with a problem that no event announces.

@@ -59,6 +59,7 @@ pub(super) fn service(
     now: Timestamp,
 ) -> ServiceSummary {
     let stack = view.stacks().get(&service.stack_id);
+    let follower = stack.and_then(|stack| view.following()?.followers.get(&stack.name));
     // A migration is often a service that is never restarted.
     let is_job = service.spec.is_job() || (status.completed > 0 && status.running == 0);
     let replicas = match &service.spec.mode {
@@ -97,6 +98,9 @@ pub(super) fn service(
         update,
         ports: ports(service),
         sites: Vec::new(),
+        follows: follower
+            .map(|follower| follower.spec.short_reference().to_owned())
+            .unwrap_or_default(),
         problem: problems.join("; "),
     }
 }

@@ -75,7 +75,7 @@ fn target(view: &View, request: &LogsRequest) -> Result<LogTarget, Status> {
         request.stack.as_str(),
     ) {
         (service, "", "") if !service.is_empty() => Ok(LogTarget::Service(
-            find::find(view.services(), service)?.id.clone(),
+            find::find_service(&view, service)?.id.clone(),
         )),
         ("", task, "") if !task.is_empty() => {
             Ok(LogTarget::Task(find::find(view.tasks(), task)?.id.clone()))
@@ -254,7 +254,7 @@ impl Collector {
             return Ok(());
         };
         let task_id = label.task_id.clone();
-        let task_name = label.task_name.clone();
+        let own_name = label.task_name.clone();
         match event {
             SourceEvent::Message(LogMessage::Lines(lines)) => {
                 let progress = self.started.entry(task_id).or_default();
@@ -265,11 +265,13 @@ impl Collector {
                         continue;
                     }
                     progress.last_ns = progress.last_ns.max(line.at_ns);
-                    let archived = line.task.rsplit_once('.');
-                    let (name, id) = archived.unwrap_or((&label.task_name, &label.task_id));
+                    let (task_name, id) = match line.task.rsplit_once('.') {
+                        Some((name, id)) => (task_name(&self.manager.replica().view(), name), id),
+                        None => (label.task_name.clone(), label.task_id.as_str()),
+                    };
                     let line = LogLine {
                         task_id: id.to_owned(),
-                        task_name: name.to_owned(),
+                        task_name,
                         node_name: label.node_name.clone(),
                         at_ns: line.at_ns,
                         stderr: line.stderr,
@@ -281,16 +283,14 @@ impl Collector {
                 self.go_on(source);
             }
             SourceEvent::Message(LogMessage::Error(reason)) => {
-                self.warn(&task_id, format!("{task_name}: {reason}"))
-                    .await?;
+                self.warn(&task_id, format!("{own_name}: {reason}")).await?;
                 self.go_on(source);
             }
             SourceEvent::Message(LogMessage::End) => self.close(number),
             SourceEvent::Lost(reason) => {
                 self.close(number);
                 self.settle(&task_id, !self.request.follow);
-                self.warn(&task_id, format!("{task_name}: {reason}"))
-                    .await?;
+                self.warn(&task_id, format!("{own_name}: {reason}")).await?;
             }
         }
         Ok(())
@@ -337,4 +337,13 @@ impl Collector {
             self.tx.send(Ok(reply)).await.map_err(drop)?;
         }
     }
+}
+
+/// Returns the name of a removed task, which its node has archived in Swarm's spelling.
+fn task_name(view: &View, archived: &str) -> String {
+    let named = archived.rsplit_once('.').and_then(|(service, slot)| {
+        let service = view.service_spelled(service)?;
+        Some(format!("{}.{slot}", service.spec.name))
+    });
+    named.unwrap_or_else(|| archived.to_owned())
 }

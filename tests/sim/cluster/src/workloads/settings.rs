@@ -8,7 +8,7 @@ use crate::operator::{Operator, WORKER, send};
 pub(super) async fn keys(operator: &Operator<'_>) {
     let key = DeployKey {
         name: "ci".into(),
-        stack: "blog".into(),
+        stacks: vec!["blog".into()],
         ..DeployKey::default()
     };
     let request_pem = identity::NodeKey::generate().and_then(|key| key.request_pem());
@@ -43,12 +43,34 @@ pub(super) async fn settings(operator: &Operator<'_>) {
 
     let alerting = send!(operator.get_alerting(GetAlertingRequest {}));
     send!(operator.update_alerting(alerting));
-    let following = send!(operator.get_following(GetFollowingRequest {}));
+    let mut following = send!(operator.get_following(GetFollowingRequest {}));
+    following
+        .followers
+        .entry("shop".to_owned())
+        .or_default()
+        .paused = true;
     send!(operator.update_following(following));
+    send!(operator.operate_follower(OperateFollowerRequest {
+        name: "shop".to_owned(),
+        verb: operate_follower_request::Verb::Pause.into(),
+        ..OperateFollowerRequest::default()
+    }));
+    send!(operator.record_build(model::Build {
+        stack: "shop".to_owned(),
+        ..model::Build::default()
+    }));
+    let stack = "shop".to_owned();
+    let listed = send!(operator.list_deployments(ListDeploymentsRequest { stack }));
+    let id = listed.deployments[0].build_id.clone();
+    assert_eq!(
+        send!(operator.get_build(GetBuildRequest { id })).stack,
+        "shop"
+    );
+
     send!(operator.set_variables(SetVariablesRequest {
         stack: "shop".to_owned(),
         set: [("A".to_owned(), "1".to_owned())].into(),
-        unset: Vec::new(),
+        ..SetVariablesRequest::default()
     }));
     let variables = send!(operator.get_variables(GetVariablesRequest {
         stack: "shop".to_owned()

@@ -264,6 +264,6 @@ fn nodes_follow_another_heartbeat_at_once() {
         let nodes = all.nodes("m1").await;
         assert!(nodes.iter().all(is_ready), "{nodes:?}");
         let log = all.log("m1");
-        assert!(!log.contains("silent too long"), "{log}");
+        assert!(!log.contains("heartbeat timed out"), "{log}");
     });
 }

@@ -44,7 +44,7 @@ fn replacement_time(is_attacked: bool) -> Duration {
         .unwrap();
     world.run_for(Duration::from_secs(10));
     let key = DeployKey {
-        stack: "evil".to_owned(),
+        stacks: vec!["evil".to_owned()],
         ..DeployKey::default()
     };
     let mut too_much = hostile(0);

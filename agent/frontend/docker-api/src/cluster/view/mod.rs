@@ -130,7 +130,7 @@ async fn locate(managers: &Managers, call: &mut Call, name: &str) -> Result<Opti
             task: id.to_owned(),
         };
         if let Ok(task) = ask!(managers, get_task, request).await
-            && name == format!("{}.{id}", task.name)
+            && name == format!("{}.{id}", model::swarm_name(&task.name))
             && !task.node_name.is_empty()
         {
             return Ok(Some(task.node_name));

@@ -307,7 +307,7 @@ fn add_own_names(copy: &mut ContainerConfig, original: &Container) {
     let service = original.own_label(COMPOSE_SERVICE_LABEL).or_else(|| {
         let full_name = original.own_label(SERVICE_NAME_LABEL)?;
         let stack = original.own_label(STACK_LABEL)?;
-        full_name.strip_prefix(stack)?.strip_prefix('_')
+        full_name.strip_prefix(stack)?.strip_prefix('/')
     });
 
     for name in [Some(hostname.as_str()), service].into_iter().flatten() {

@@ -115,7 +115,7 @@ fn ipv6_is_reached_as_ipv4_is() {
         .collect();
     let expected = [
         ("one".to_owned(), OUTSIDE.parse().unwrap()),
-        ("two".to_owned(), IpAddr::V6(network::STRANGER_IPV6)),
+        ("two".to_owned(), IpAddr::V6(network::EXTERNAL_IPV6)),
     ];
     assert_eq!(seen, expected.into());
     // Outbound, with the host's address.

@@ -473,7 +473,7 @@ fn a_new_image_that_works_on_its_data_stays_and_is_named() {
     let error = &world.deployment("shop", 3).unwrap().error;
     assert!(error.contains("shop_db keeps its new image"), "{error}");
     assert!(
-        error.contains("`minictl stack rollback shop --to 2`"),
+        error.contains("`minictl rollback -p shop --to 2`"),
         "{error}"
     );
     assert_eq!(world.status("shop_db").images, ["db:2"]);

@@ -30,7 +30,7 @@ pub(super) fn terms(draft: &Draft<'_, '_>, task: &Task, successor_serves: bool) 
         .and_then(|rollout| rollout.stop_timeout_ms);
     StopPolicy {
         is_outdated,
-        allows_overtime: timeout_ms.is_none() && allows_overtime(draft, task),
+        allows_extension: timeout_ms.is_none() && allows_extension(draft, task),
         reserved_until: reserve.map(|time| draft.now + time),
         timeout_ms,
         kills: false,
@@ -43,7 +43,7 @@ pub(super) fn review<'a>(draft: &mut Draft<'a, '_>, task: &'a Task) {
         return;
     };
     let terms = StopPolicy {
-        allows_overtime: before.allows_overtime && allows_overtime(draft, task),
+        allows_extension: before.allows_extension && allows_extension(draft, task),
         reserved_until: before
             .reserved_until
             .filter(|until| *until > draft.now && reserve_time(draft, task).is_some()),
@@ -59,13 +59,13 @@ pub(super) fn review<'a>(draft: &mut Draft<'a, '_>, task: &'a Task) {
 
 /// Whether neither its successor nor a deployment waits for the end of a stopping task.
 pub(crate) fn is_in_background(view: &View, task: &Task) -> bool {
-    let allows_overtime = task.stop_terms.is_some_and(|terms| terms.allows_overtime);
+    let allows_extension = task.stop_terms.is_some_and(|terms| terms.allows_extension);
     task.reserved_until().is_some()
-        || (allows_overtime && task.status.in_overtime && is_in_nobodys_way(view, task))
+        || (allows_extension && task.status.is_extended && is_in_nobodys_way(view, task))
 }
 
 /// A task that never got ready has no work to finish, and may only look like a worker.
-fn allows_overtime(draft: &Draft<'_, '_>, task: &Task) -> bool {
+fn allows_extension(draft: &Draft<'_, '_>, task: &Task) -> bool {
     task.status.running_since.is_some()
         && !draft.service.removing
         && !draft.service.spec.is_job()

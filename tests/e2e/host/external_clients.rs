@@ -11,7 +11,7 @@ use crate::host::ports_ipv6::peer;
 
 testkit::module_settings!(tier = ci);
 
-const STRANGER: &str = "240.0.0.1";
+const EXTERNAL: &str = "240.0.0.1";
 
 /// Starts a container that tells its clients on port 80 their addresses.
 fn tell_callers(host: &Host, image: &str, name: &str, options: &str) {
@@ -65,7 +65,7 @@ fn an_outside_client_never_gets_an_inside_address() {
 
     is_seen_as(outside, "[2001:db8::1]:86", "2001:db8::2");
     is_seen_as(outside, "[2001:db8::11]:87", "2001:db8::2");
-    is_seen_as(outside, "[2001:db8::1]:84", STRANGER);
+    is_seen_as(outside, "[2001:db8::1]:84", EXTERNAL);
     is_seen_as(outside, "192.0.2.1:86", "192.0.2.2");
     is_seen_as(host.namespaces(), "[::1]:86", "10.6.0.1");
     for closed in ["[2001:db8::1]:87", "[2001:db8::1]:88"] {
@@ -74,7 +74,7 @@ fn an_outside_client_never_gets_an_inside_address() {
 
     for (network, target, expected) in [
         ("four", "192.0.2.1 84", "10.4.0.1"),
-        ("other", "192.0.2.1 84", STRANGER),
+        ("other", "192.0.2.1 84", EXTERNAL),
         ("other", "2001:db8::1 86", "64:ff9b::f000:1"),
     ] {
         host.minictl(format!("run --rm --network {network} {image} nc {target}"))
@@ -110,7 +110,7 @@ fn an_outside_client_never_gets_an_inside_address() {
         "next",
         "--network four -p 86:80 -p 86:80/udp",
     );
-    is_seen_as(outside, "[2001:db8::1]:86", STRANGER);
+    is_seen_as(outside, "[2001:db8::1]:86", EXTERNAL);
     host.minictl("rm -f four bound next").ok();
     host.minictl("network rm four six other").ok();
 }
@@ -134,8 +134,8 @@ fn an_outside_client_is_not_the_gateway_without_root() {
             .then_some(())
     });
 
-    is_seen_as(peer.namespaces(), "192.0.2.1:8080", STRANGER);
-    is_seen_as(peer.namespaces(), "[2001:db8::1]:8080", STRANGER);
+    is_seen_as(peer.namespaces(), "192.0.2.1:8080", EXTERNAL);
+    is_seen_as(peer.namespaces(), "[2001:db8::1]:8080", EXTERNAL);
     is_seen_as(host.namespaces(), "127.0.0.1:8080", "10.88.0.1");
     ann.minictl("rm -f web").ok();
 }

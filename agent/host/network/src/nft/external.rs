@@ -11,18 +11,18 @@ use super::table::{Chain, Hook, HookPoint};
 use super::wire::Family;
 use crate::names::OUR_LINKS;
 
-/// The IPv4 address of strangers. It is reserved (RFC 1112), so no real client has it.
-const STRANGER_IPV4: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 1);
-/// The IPv6 address of strangers: 240.0.0.1 with the prefix of translated addresses (RFC 6052).
-pub const STRANGER_IPV6: Ipv6Addr = Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0xf000, 1);
+/// The IPv4 address of external clients. It is reserved (RFC 1112), so no real client has it.
+const EXTERNAL_IPV4: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 1);
+/// The IPv6 address of external clients: 240.0.0.1 with the prefix of translated addresses (RFC 6052).
+pub const EXTERNAL_IPV6: Ipv6Addr = Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0xf000, 1);
 
-/// Returns the chain that gives strangers their address, before any table masquerades them.
+/// Returns the chain that gives external clients their address, before any table masquerades them.
 pub(super) fn chain(family: Family) -> Chain {
     let mut rules = Vec::new();
     let translate = if family == Family::Ip {
-        Clause::FromAddress(STRANGER_IPV4.into())
+        Clause::FromAddress(EXTERNAL_IPV4.into())
     } else {
-        Clause::FromAddress(STRANGER_IPV6.into())
+        Clause::FromAddress(EXTERNAL_IPV6.into())
     };
     if family == Family::Ip {
         rules.push(translate_proxied());
@@ -46,7 +46,7 @@ pub(super) fn chain(family: Family) -> Chain {
     }
 
     Chain {
-        name: "strangers".into(),
+        name: "external".into(),
         hook: Some(Hook {
             kind: "nat",
             point: HookPoint::Postrouting,
@@ -56,12 +56,12 @@ pub(super) fn chain(family: Family) -> Chain {
     }
 }
 
-/// Returns the rule that gives the address of strangers to the clients whom a proxy on this host
+/// Returns the rule that gives the address of external clients to the clients whom a proxy on this host
 /// forwards. It belongs in an IPv4 table, before any rule that masquerades.
 pub fn translate_proxied() -> Vec<Clause> {
     vec![
-        Clause::Source(IpAddr::V4(proxy::STRANGER_SOURCE).into()),
+        Clause::Source(IpAddr::V4(proxy::EXTERNAL_SOURCE).into()),
         Clause::OutLink(Is::Other, "lo".to_owned()),
-        Clause::FromAddress(STRANGER_IPV4.into()),
+        Clause::FromAddress(EXTERNAL_IPV4.into()),
     ]
 }

@@ -1,0 +1,141 @@
+//! Other ways to write a command line: `-p` in any place, and the former names of commands. Pure.
+//!
+//! A line is only rewritten after the parser has refused it, so a valid one never changes.
+
+use std::ffi::OsString;
+
+use clap::Command;
+use clap::error::{ContextKind, ErrorKind};
+
+use super::context;
+
+/// The commands that scripts may still have, each with its name today.
+const FORMER_NAMES: &[(&str, &str)] = &[
+    ("compose env", "env"),
+    ("compose history", "deployments"),
+    ("compose rollback", "rollback"),
+    ("stack history", "deployments"),
+    ("stack plan", "stack up --dry-run"),
+    ("stack rollback", "rollback"),
+    ("follow logs", "deployments --log"),
+];
+
+/// The names that the help gives to an argument that is an application.
+const APPLICATION_ARGUMENTS: [&str; 2] = ["STACK", "APPLICATION"];
+
+/// Rewrites the `words` that have caused an error. Returns `None` if they have no other meaning.
+pub(super) fn respell(
+    error: &clap::Error,
+    words: &mut Vec<OsString>,
+    tree: &Command,
+) -> Option<()> {
+    match error.kind() {
+        ErrorKind::InvalidSubcommand => {
+            rename(&context(error, ContextKind::InvalidSubcommand), words, tree)
+        }
+        ErrorKind::UnknownArgument => {
+            let option = context(error, ContextKind::InvalidArg);
+            let is_application = matches!(option.as_str(), "-p" | "--project-name");
+            is_application.then(|| move_application(&option, words, tree))?
+        }
+        _ => None,
+    }
+}
+
+fn rename(verb: &str, words: &mut Vec<OsString>, tree: &Command) -> Option<()> {
+    let verb_at = words.iter().rposition(|word| word == verb)?;
+    let (noun_at, noun) = *commands(&words[..verb_at], tree).first()?;
+    let former = format!("{} {verb}", noun.get_name());
+    let (_, name) = FORMER_NAMES.iter().find(|(known, _)| *known == former)?;
+
+    words.remove(verb_at);
+    words.splice(noun_at..=noun_at, name.split(' ').map(OsString::from));
+    Some(())
+}
+
+/// Moves `-p NAME` to the place where its command expects the application.
+fn move_application(option: &str, words: &mut Vec<OsString>, tree: &Command) -> Option<()> {
+    let at = words.iter().position(|word| word == option)?;
+    let name = words.get(at + 1)?.clone();
+    let mut others = words.clone();
+    let pair: Vec<OsString> = others.drain(at..at + 2).collect();
+
+    let path = commands(&others, tree);
+    let takes_option = |command: &Command| {
+        let mut options = command.get_arguments();
+        options.any(|known| known.get_id() == "project_name")
+    };
+    if let Some((command_at, _)) = path.iter().find(|(_, command)| takes_option(command)) {
+        others.splice(command_at + 1..command_at + 1, pair);
+    } else {
+        let (_, verb) = path.last()?;
+        let argument = verb.get_positionals().next()?.get_value_names()?.first()?;
+        if !APPLICATION_ARGUMENTS.contains(&argument.as_str()) {
+            return None;
+        }
+        others.push(name);
+    }
+
+    (others != *words).then(|| *words = others)
+}
+
+/// Returns the commands that the words name, each with the position of its name.
+fn commands<'a>(words: &[OsString], tree: &'a Command) -> Vec<(usize, &'a Command)> {
+    let mut path = Vec::new();
+    let mut command = tree;
+    for (at, word) in words.iter().enumerate().skip(1) {
+        if let Some(below) = command.find_subcommand(word) {
+            path.push((at, below));
+            command = below;
+        }
+    }
+    path
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::parse;
+    use super::*;
+    use crate::command_line::CommandLine;
+
+    fn parsed(line: &str) -> Option<String> {
+        let words = ["minictl"].into_iter().chain(line.split(' '));
+        let line = parse(words.map(OsString::from).collect(), CommandLine::read);
+        line.ok().map(|line| format!("{line:?}"))
+    }
+
+    #[test]
+    fn the_application_can_be_named_anywhere() {
+        for (line, same_as) in [
+            ("compose plan -p shop", "compose -p shop plan"),
+            ("compose logs -f -p shop web", "compose -p shop logs -f web"),
+            ("-p shop logs web", "logs -p shop web"),
+            ("-H prod -p shop compose ps", "-H prod compose -p shop ps"),
+            ("stack ps -p shop -q", "stack ps -q shop"),
+            ("stack up -p shop", "stack up shop"),
+            ("follow now --project-name shop", "follow now shop"),
+        ] {
+            assert_eq!(parsed(line), Some(parsed(same_as).unwrap()), "{line}");
+        }
+        for line in [
+            "node ls -p shop",
+            "rm -p shop",
+            "stack up -p shop blog",
+            "-p shop",
+        ] {
+            assert_eq!(parsed(line), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn former_names_still_work() {
+        for (line, same_as) in [
+            ("compose -p shop rollback --to 3", "rollback -p shop --to 3"),
+            ("stack history shop", "deployments shop"),
+            ("stack plan -c a.yaml", "stack up --dry-run -c a.yaml"),
+            ("follow logs shop", "deployments --log shop"),
+        ] {
+            assert_eq!(parsed(line), Some(parsed(same_as).unwrap()), "{line}");
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! The part of the API that deploy keys may use.
+//!
+//! Their requests never reach the usual router, so a new method is refused until it is listed
+//! here. Names are resolved to IDs within the key's applications before a handler sees them, and
+//! lists are filtered.
+
+mod deploy;
+mod operate;
+mod overview;
+mod read;
+mod redact;
+mod sessions;
+
+use std::sync::Arc;
+
+use api::codec::SmallCodec;
+use api::cost::Incoming;
+use futures_util::{Stream, StreamExt, TryFutureExt};
+use model::{DeployKey, Service, Task};
+use orchestrator::keys::{self, Intent};
+use prost::Message;
+use store::View;
+use tonic::body::Body;
+use tonic::server::Grpc;
+use tonic::{Request, Response, Status, Streaming};
+use tower::service_fn;
+
+use super::find::find_service;
+use super::keys::{status, valid};
+use super::tasks::find_task;
+use super::while_leading::while_leading;
+use crate::access::not_for_keys;
+use crate::actor;
+use crate::budget::{Budget, RequestClass};
+use crate::manager::Manager;
+
+/// The size of the largest request other than a deployment, in bytes.
+const MAX_QUESTION_BYTES: usize = 64 << 10;
+
+/// The turn that a request waits for, and the size of its largest message in bytes.
+#[derive(Clone, Copy)]
+struct Cost(RequestClass, usize);
+
+const QUESTION: Cost = Cost(RequestClass::Question, MAX_QUESTION_BYTES);
+const CHANGE: Cost = Cost(RequestClass::Deployment, MAX_QUESTION_BYTES);
+const LARGE_CHANGE: Cost = Cost(RequestClass::Deployment, api::MAX_MESSAGE_BYTES);
+
+type HttpRequest = http::Request<Body>;
+type HttpResponse = http::Response<Body>;
+
+/// Answers a request of the deploy key with this ID.
+pub(crate) async fn answer(
+    manager: &Manager,
+    key_id: &str,
+    budget: Arc<Budget>,
+    request: HttpRequest,
+) -> Result<HttpResponse, Status> {
+    let view = manager.replica().view();
+    let key = valid(&view, key_id)?.clone();
+    let actor = format!("key {}", key.name);
+
+    let api = KeyApi {
+        manager: manager.clone(),
+        view,
+        key,
+        budget,
+    };
+    actor::scope(actor, Box::pin(api.route(request))).await
+}
+
+#[derive(Clone)]
+struct KeyApi {
+    manager: Manager,
+    view: View,
+    key: DeployKey,
+    budget: Arc<Budget>,
+}
+
+impl KeyApi {
+    /// Answers the requests that a deployment needs, which are all that a followed commit gets.
+    async fn route(self, request: HttpRequest) -> Result<HttpResponse, Status> {
+        let path = request.uri().path().to_owned();
+        let method = path.strip_prefix("/mini.v1.").unwrap_or_default();
+
+        Ok(match method {
+            "Control/DeployStack" => self.unary(LARGE_CHANGE, request, Self::deploy).await,
+            "Control/CheckRights" => self.unary(LARGE_CHANGE, request, Self::check_rights).await,
+            "Control/CompareFiles" => self.unary(LARGE_CHANGE, request, Self::compare_files).await,
+            "Control/PrepareRelease" => self.unary(CHANGE, request, Self::prepare_release).await,
+            "Control/RollbackStack" => self.unary(CHANGE, request, Self::roll_back).await,
+            "Control/OperateServices" => self.unary(CHANGE, request, Self::operate).await,
+            "Control/QueryHistory" => self.unary(CHANGE, request, Self::history).await,
+            "Control/GetStack" => self.unary(QUESTION, request, Self::stack).await,
+            "Control/GetVariables" => self.unary(QUESTION, request, Self::variables).await,
+            "Control/ListStacks" => self.unary(QUESTION, request, Self::stacks).await,
+            "Control/GetService" => self.unary(QUESTION, request, Self::service).await,
+            "Control/ListServices" => self.unary(QUESTION, request, Self::services).await,
+            "Control/ListTasks" => self.unary(QUESTION, request, Self::tasks).await,
+            "Control/ListProblems" => self.unary(QUESTION, request, Self::problems).await,
+            "Control/ListImages" => self.unary(QUESTION, request, Self::images).await,
+            "Control/CountRequests" => self.unary(QUESTION, request, Self::count_requests).await,
+            "Control/Certificates" => self.unary(QUESTION, request, Self::certificates).await,
+            "Control/Logs" => self.stream(request, Self::logs).await,
+            "ImageUpload/FindLayers" | "ImageUpload/Upload" => self.upload(request).await?,
+            _ if self.key.is_of_follower() => return Err(not_for_keys()),
+            _ => Box::pin(self.route_for_people(method, request)).await?,
+        })
+    }
+
+    async fn route_for_people(
+        self,
+        method: &str,
+        request: HttpRequest,
+    ) -> Result<HttpResponse, Status> {
+        Ok(match method.strip_prefix("Control/").unwrap_or_default() {
+            "UpdateService" => {
+                self.unary(LARGE_CHANGE, request, Self::scale_or_restart)
+                    .await
+            }
+            "SetVariables" => self.unary(LARGE_CHANGE, request, Self::set_variables).await,
+            "RollbackService" => self.unary(CHANGE, request, Self::roll_back_service).await,
+            "ApproveService" => self.unary(CHANGE, request, Self::approve).await,
+            "CancelService" => self.unary(CHANGE, request, Self::cancel).await,
+            "SetMaintenance" => self.unary(CHANGE, request, Self::set_maintenance).await,
+            "OperateFollower" => self.unary(CHANGE, request, Self::operate_follower).await,
+            "GetFollowing" => self.unary(QUESTION, request, Self::following).await,
+            "ListDeployments" => self.unary(QUESTION, request, Self::deployments).await,
+            "GetBuild" => self.unary(QUESTION, request, Self::build).await,
+            "GetTask" => self.unary(QUESTION, request, Self::task).await,
+            "ListKeys" => self.unary(QUESTION, request, Self::own_key).await,
+            "ListVolumes" => self.unary(QUESTION, request, Self::volumes).await,
+            "ListEvents" => self.unary(QUESTION, request, Self::events).await,
+            "GetDetails" => self.unary(QUESTION, request, Self::details).await,
+            "Watch" => self.stream(request, Self::watch).await,
+            "WatchOverview" => self.stream(request, Self::overview).await,
+            "Run" => self.session(request, Self::run).await,
+            "Exec" => self.session(request, Self::exec).await,
+            "AccessTask" => self.session(request, Self::access_task).await,
+            _ => return Err(not_for_keys()),
+        })
+    }
+
+    async fn unary<Q, A, F>(
+        self,
+        Cost(class, limit): Cost,
+        request: HttpRequest,
+        handler: fn(Self, Request<Q>) -> F,
+    ) -> HttpResponse
+    where
+        Q: Message + Incoming + Default + 'static,
+        A: Message + 'static,
+        F: Future<Output = Result<A, Status>>,
+    {
+        let _guard = self.budget.clone().turn(class).await;
+        let service = service_fn(move |message| {
+            let api = self.clone();
+            async move { handler(api.refreshed()?, message).await.map(Response::new) }
+        });
+
+        let mut grpc = Grpc::new(SmallCodec::default()).max_decoding_message_size(limit);
+        grpc.unary(service, request).await
+    }
+
+    /// Serves a stream of replies.
+    async fn stream<Q, A, S, F>(
+        self,
+        request: HttpRequest,
+        handler: fn(Self, Request<Q>) -> F,
+    ) -> HttpResponse
+    where
+        Q: Message + Incoming + Default + 'static,
+        A: Message + 'static,
+        S: Stream<Item = Result<A, Status>> + Send + Unpin + 'static,
+        F: Future<Output = Result<S, Status>>,
+    {
+        let service = service_fn(move |message| {
+            let api = self.clone();
+            async move {
+                let replies = handler(api.clone().refreshed()?, message).await?;
+                Ok(Response::new(
+                    api.while_valid(while_leading(&api.manager, replies)),
+                ))
+            }
+        });
+
+        Grpc::new(SmallCodec::default())
+            .max_decoding_message_size(MAX_QUESTION_BYTES)
+            .server_streaming(service, request)
+            .await
+    }
+
+    /// Serves streams in both directions.
+    async fn session<Q, A, S, F>(
+        self,
+        request: HttpRequest,
+        handler: fn(Self, Streaming<Q>) -> F,
+    ) -> HttpResponse
+    where
+        Q: Message + Incoming + Default + 'static,
+        A: Message + 'static,
+        S: Stream<Item = Result<A, Status>> + Send + Unpin + 'static,
+        F: Future<Output = Result<S, Status>>,
+    {
+        let service = service_fn(move |request: Request<Streaming<Q>>| {
+            let api = self.clone();
+            handler(api.clone(), request.into_inner())
+                .map_ok(move |replies| api.while_valid(while_leading(&api.manager, replies)))
+                .map_ok(Response::new)
+        });
+
+        Grpc::new(SmallCodec::default())
+            .max_decoding_message_size(MAX_QUESTION_BYTES)
+            .streaming(service, request)
+            .await
+    }
+
+    /// Takes the current state. A message may have waited until after a revocation.
+    fn refreshed(mut self) -> Result<Self, Status> {
+        self.view = self.manager.replica().view();
+        valid(&self.view, &self.key.id)?;
+        Ok(self)
+    }
+
+    /// Ends a stream at its first message after the key was revoked or has expired.
+    fn while_valid<T, S>(&self, messages: S) -> impl Stream<Item = Result<T, Status>> + use<T, S>
+    where
+        S: Stream<Item = Result<T, Status>>,
+    {
+        let manager = self.manager.clone();
+        let id = self.key.id.clone();
+        messages.map(move |message| valid(&manager.replica().view(), &id).and(message))
+    }
+
+    /// Whether the application with this name is one of the key's.
+    fn covers(&self, stack: &str) -> bool {
+        keys::covers(&self.view, &self.key, stack)
+    }
+
+    fn check(&self, stack: &str, intent: Intent) -> Result<(), Status> {
+        keys::check_stack(&self.view, &self.key, stack, intent).map_err(status)
+    }
+
+    /// Returns the ID of one of the key's stacks. No other stack answers because this is its ID.
+    fn stack_id(&self, name: &str, intent: Intent) -> Result<String, Status> {
+        self.check(name, intent)?;
+        match self.view.stacks().named(name) {
+            Some(stack) => Ok(stack.id.clone()),
+            None => Err(Status::not_found(format!("no such stack: {name}"))),
+        }
+    }
+
+    /// Returns the name of a service's stack, if that is one of the key's.
+    fn stack_of(&self, service: &Service) -> Option<&str> {
+        let stack = self.view.stacks().get(&service.stack_id)?;
+        self.covers(&stack.name).then_some(&stack.name)
+    }
+
+    /// Whether the service with this ID or this exact name is one of the key's.
+    fn has_service(&self, id_or_name: &str) -> bool {
+        let services = self.view.services();
+        let service = services
+            .get(id_or_name)
+            .or_else(|| services.named(id_or_name));
+        service.is_some_and(|service| self.stack_of(service).is_some())
+    }
+
+    /// Finds a service of the key, and returns it with the name of its stack.
+    fn own_service(&self, name: &str, intent: Intent) -> Result<(&Service, &str), Status> {
+        let found = find_service(&self.view, name).ok();
+        let found = found.and_then(|service| Some((&**service, self.stack_of(service)?)));
+        let (service, stack) = found.ok_or_else(|| self.not_found("service", name))?;
+
+        self.check(stack, intent)?;
+        Ok((service, stack))
+    }
+
+    fn own_task(&self, name: &str) -> Result<&Task, Status> {
+        match find_task(&self.view, name) {
+            Ok(task) if self.has_service(&task.service_id) => Ok(task),
+            _ => Err(self.not_found("task", name)),
+        }
+    }
+
+    /// The answer is the same whether or not another application has the object.
+    fn not_found(&self, noun: &str, name: &str) -> Status {
+        Status::not_found(format!(
+            "no such {noun} in stack {}: {name}",
+            self.key.stacks.join(" or ")
+        ))
+    }
+}
