@@ -37,7 +37,7 @@ const DISK: &str = "/var/tmp";
 type Measure = fn(&Path) -> Vec<Row>;
 
 /// Every row, by the name that selects it.
-pub(crate) const ROWS: [(&str, Measure); 11] = [
+pub(crate) const ROWS: [(&str, Measure); 12] = [
     ("writes", |disk| block_on(work::rows(disk))),
     ("failover", |disk| block_on(failover::rows(disk))),
     ("manager-memory", |disk| block_on(memory::rows(disk))),
@@ -49,6 +49,9 @@ pub(crate) const ROWS: [(&str, Measure); 11] = [
     ("images", images::rows),
     ("hollow", |disk| block_on(hollow::rows(disk))),
     ("dashboard", |disk| block_on(hollow::dashboard::rows(disk))),
+    ("dashboard-applications", |disk| {
+        block_on(hollow::dashboard::application_rows(disk))
+    }),
 ];
 
 pub(crate) fn block_on<T>(work: impl Future<Output = T>) -> T {

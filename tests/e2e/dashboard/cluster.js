@@ -95,7 +95,7 @@ withPage(async (page, step) => {
 
   await step("a stack shows what a deployment has changed", async () => {
     await click(page, "link", "Stack shop");
-    await shows(page, "#deployments", /Deployment 2.*shop\/web: command: .*v1.* -> .*v2/);
+    await shows(page, "#history li", /#2.*shop\/web: command: .*v1.* -> .*v2/);
     await shows(page, "#lines", /shop\/web\.\d@node\d ready/);
   });
 

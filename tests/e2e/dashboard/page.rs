@@ -81,6 +81,15 @@ fn the_page_explains_a_site_and_starts_rollbacks_and_backups() {
     run_script(cluster.host(), "sites.js", cluster.lab_name(), BUSYBOX);
 }
 
+#[testkit::settings(tier = release)]
+#[test]
+fn a_key_opens_the_page_with_the_releases_of_its_application() {
+    let Some(cluster) = cluster(1, 0, "--ui-actions") else {
+        return;
+    };
+    run_script(cluster.host(), "team.js", cluster.lab_name(), BUSYBOX);
+}
+
 #[test]
 fn the_page_is_served_over_tls() {
     let files = repository()

@@ -2,6 +2,7 @@
 
 process.env.LAB = "pictures";
 const { execute, eventually, minictl, on, shows, start, withPage, writeFile } = require("./kit.js");
+const { createRepository, deployNow } = require("./repository.js");
 const { execSync } = require("node:child_process");
 
 const [blog, pictures] = ["../../demo/blog.yaml", "../../../docs/pictures"].map((path) => require("node:path").join(__dirname, path));
@@ -9,7 +10,7 @@ const REGIONS = { node1: "asburn", node2: "singapore", node3: "falkenstein" };
 const repository = require("node:fs").mkdtempSync(`${process.env.MINI_DEMO_HOST}/backups`);
 const flags = require("node:fs").mkdtempSync(`${process.env.MINI_DEMO_HOST}/flags`);
 /** The other sites, each with its largest burst of requests. */
-const SITES = { api: 30, docs: 12, files: 4, git: 8, mail: 6, shop: 20, status: 2, wiki: 5, www: 25 };
+const SITES = { api: 30, docs: 12, files: 4, git: 8, mail: 6, store: 20,  status: 2, wiki: 5, www: 25 };
 const site = (name) => `
   ${name}:
     image: 127.0.0.1:5000/redis
@@ -53,6 +54,26 @@ function showTerminal(text) {
   }
 }
 
+/** Gives an application a history of commits, the last of which is still being built. */
+function releaseShop() {
+  const folder = `${process.env.MINI_DEMO_HOST}/shop`;
+  const release = createRepository(folder, "127.0.0.1:5000/redis", `x-https: {host: shop.example.org, port: 80, tls: internal}
+    volumes: ["${process.env.MINI_BIN_DIR}/probe:/probe:ro"]`);
+  const allow = `--interval 24h --allow host=shop.example.org --allow registry=127.0.0.1:5000 --allow bind-ro=${process.env.MINI_BIN_DIR}/probe`;
+  const command = "exec /probe serve 80 graceful fast";
+
+  release({ author: "Ada Lovelace", subject: "Open the shop", command });
+  minictl(`follow add ${folder}#main ${allow}`);
+  release({ author: "Grace Hopper", subject: "Move the checkout to its own module", command: "exec /checkout" });
+  deployNow();
+  release({ author: "Grace Hopper", subject: "Fix the path of the checkout", command });
+  deployNow();
+  release({ author: "Ada Lovelace", subject: "Sell hats", command, branch: "preview/hats" });
+  minictl(`follow add ${folder}#preview/* --domain preview.localhost ${allow}`);
+  release({ author: "Ada Lovelace", subject: "Show prices with VAT", step: "for part in cart prices vat; do echo Compiling $part; done; sleep 60", command });
+  start(["minictl", "follow", "now", "shop"], { stdio: "ignore" });
+}
+
 execSync("minictl lab up --name pictures --managers 3 --workers 0 && lab-images --name pictures", { stdio: "inherit" });
 for (const [node, region] of Object.entries(REGIONS)) minictl(`node update --label-add region=${region} ${node}`);
 minictl("stack up -q -c", blog, "-c", override, "blog");
@@ -67,15 +88,21 @@ withPage(
     for (const [name, most] of Object.entries({ blog: 40, ...SITES })) visit(`${name}.example.org/`, most);
     await page.waitForTimeout(90_000);
 
-    require("node:fs").writeFileSync(`${flags}/shop`, "");
-    for (const node of Object.keys(REGIONS)) execute(on(node, ["sh", "-c", "minictl ps -q -f name=blog_shop | xargs -r minictl kill"]));
+    require("node:fs").writeFileSync(`${flags}/store`, "");
+    for (const node of Object.keys(REGIONS)) execute(on(node, ["sh", "-c", "minictl ps -q -f name=blog_store | xargs -r minictl kill"]));
     await shows(page, "#sites li:first-child", "down");
     await page.waitForTimeout(30_000);
     const terminal = await eventually("the sites are listed", () => [tmux("capture-pane", "-pe")].find((text) => text.includes("✕ down")));
     await page.screenshot({ path: `${pictures}/page.png` });
-    await page.setViewportSize({ width: 375, height: 667 });
-    await page.screenshot({ path: `${pictures}/phone.png` });
     tmux("kill-server");
+
+    releaseShop();
+    await page.locator("#services").getByRole("link", { name: "shop", exact: true }).click();
+    await shows(page, "#history pre", "Compiling");
+    await page.screenshot({ path: `${pictures}/deployments.png` });
+    await page.setViewportSize({ width: 375, height: 800 });
+    await page.screenshot({ path: `${pictures}/phone.png` });
+
     const other = await page.context().newPage();
     await other.evaluate(showTerminal, terminal);
     await other.locator("pre").screenshot({ path: `${pictures}/terminal.png` });

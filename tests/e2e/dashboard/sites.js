@@ -47,7 +47,7 @@ withPage(async (page, step) => {
   await step("the pointer shows deployments and values, and a click on the spike shows its requests and logs", async () => {
     await page.selectOption("#range", "900");
     await page.click("#sites svg");
-    await shows(page, "#history tr", /2.*web.*running/);
+    await shows(page, "#history li", /running.*web.*#2/);
     const errors = page.locator("#plots figure", { hasText: "Errors" });
     await errors.scrollIntoViewIfNeeded();
     const pointAt = (text) => eventually(`the pointer finds ${text}`, async () => {

@@ -79,6 +79,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     });
     events.kill9();
     ci("minictl stack plan").ok();
+    ci("minictl restart shop/web").ok();
     ci("minictl service inspect shop/web")
         .ok()
         .has("shop_password-v1");
@@ -93,6 +94,7 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
             "can't return data",
         ),
         ("minictl rollback --to 2 shop", "option=privileged"),
+        ("minictl exec shop/web true", "option=shell"),
         ("minictl stack up blog", "only for stack `shop`"),
         (
             "env -u MINI_HOST -u MINI_KEY minictl build -qt cluster.local/blog-web . && minictl push cluster.local/blog-web",
@@ -129,22 +131,8 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
     )
     .ok()
     .has("shop/web.1");
-    // Its plan is the same for the right password as for a wrong one.
-    let guess = format!(
-        "services: {{web: {{image: nginx, secrets: [password]}}}}\n{}",
-        SHOP.lines().last().unwrap()
-    );
-    host.write_file("shop/guess.yaml", guess);
-    let plan = |password: &str| {
-        with(
-            &reader,
-            &format!("V={password} minictl stack plan -c guess.yaml shop"),
-        )
-        .code(2)
-        .stdout
-    };
-    assert_eq!(plan("1"), plan("wrong"));
-    assert!(!plan("1").contains("secrets:"));
+    // A plan would let it test guesses at the password.
+    with(&reader, "minictl stack plan").refused(1, &["read-only"]);
     with(&reader, "minictl rollback -p shop").refused(1, &["read-only"]);
     with(&reader, "minictl push cluster.local/blog-web").refused(1, &["read-only"]);
     cluster.eventually("a key expires", || {
@@ -156,9 +144,9 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
         "MINI_HOST=",
         &format!("MINI_KEY={key}"),
         &program("minictl"),
-        "stack",
         "logs",
         "-f",
+        "-p",
         "shop",
     ]);
     let logs = tests::Running::start(logs);
@@ -174,9 +162,13 @@ fn a_deploy_key_manages_its_stack_and_nothing_else() {
 }
 
 /// The methods that a key may call at all.
-const ANSWERED: &str = "Certificates CheckRights CompareFiles CountRequests DeployStack FindLayers \
-    GetService GetStack GetVariables ListImages ListProblems ListServices ListStacks ListTasks Logs \
-    OperateServices PrepareRelease QueryHistory RollbackStack Run SetMaintenance Upload";
+const ANSWERED: &str = "\
+    AccessTask ApproveService CancelService Certificates CheckRights CompareFiles CountRequests \
+    DeployStack Exec FindLayers GetBuild GetDetails GetFollowing GetService GetStack GetTask \
+    GetVariables ListDeployments ListEvents ListImages ListKeys ListProblems ListServices \
+    ListStacks ListTasks ListVolumes Logs OperateFollower OperateServices PrepareRelease \
+    QueryHistory RollbackService RollbackStack Run SetMaintenance SetVariables UpdateService \
+    Upload Watch WatchOverview";
 
 /// A script that calls each method of the proto files, claiming to forward it for an administrator,
 /// and prints those that are not refused.

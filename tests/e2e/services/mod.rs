@@ -45,6 +45,7 @@ mod single_server;
 mod sops;
 mod stopping;
 mod talk;
+mod team;
 mod updates;
 mod volumes;
 mod webhooks;

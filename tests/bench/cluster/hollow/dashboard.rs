@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use api::v1::control_client::ControlClient;
 use api::v1::watch_event::Object;
-use api::v1::{UpdateServiceRequest, WatchRequest};
-use model::{Replicated, ServiceMode, ServiceSpec};
+use api::v1::{DeployStackRequest, UpdateServiceRequest, WatchRequest};
+use model::{Replicated, ServiceMode, ServiceSpec, StackSpec};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout_at};
@@ -32,6 +32,8 @@ const NORMAL: Duration = Duration::from_millis(140);
 /// The time between two steps at which a page gets 50 changes a second, although changes of a task
 /// that come close together reach it as one.
 const BUSY: Duration = Duration::from_millis(58);
+const APPLICATION_NODES: usize = 3;
+const APPLICATION_SERVICES: [&str; 3] = ["web", "worker", "db"];
 const SETTLE: Duration = Duration::from_secs(3);
 const BASELINE: Duration = Duration::from_secs(15);
 
@@ -81,6 +83,66 @@ pub(crate) async fn rows(directory: &Path) -> Vec<Row> {
         rows.extend(Some(row).filter(|row| !is_at_rest(row)));
     }
     rows
+}
+
+/// Compares the first picture of the page with 100 applications to that with one.
+pub(crate) async fn application_rows(directory: &Path) -> Vec<Row> {
+    let _minid = daemon(directory, &["--ui", &format!("127.0.0.1:{}", free_port())]);
+    init(directory, free_port()).await;
+    let mut control = api::control(socket(directory));
+    drain(&mut control).await;
+    let fleets = Fleets::start(plans(&mut control, APPLICATION_NODES).await);
+    let mut script = Script::start(&directory.join("run"));
+
+    let many = scaled(100);
+    let mut times = Vec::new();
+    for numbers in [0..1, 1..many] {
+        let tasks = numbers.end * APPLICATION_SERVICES.len();
+        for number in numbers {
+            let request = DeployStackRequest {
+                spec: Some(application(number)),
+                ..DeployStackRequest::default()
+            };
+            control.deploy_stack(request).await.expect("a stack");
+        }
+        fleets
+            .until("all tasks run", WAIT_TIMEOUT, |seen| seen.runs == tasks)
+            .await;
+        sleep(SETTLE).await;
+
+        let [page, _weight] = script.run("page").await;
+        times.push(page);
+    }
+    script.end().await;
+
+    let row = |work: String, ours, unit, bar| Row {
+        work: format!("dashboard: first picture of the page, {work}"),
+        rounds: format!("{APPLICATION_NODES} nodes"),
+        ours,
+        peer: None,
+        unit,
+        bar,
+    };
+    vec![
+        row("1 application".into(), times[0], "ms", Bar::NONE),
+        row(format!("{many} applications"), times[1], "ms", Bar::NONE),
+        row(
+            format!("{many} applications against 1"),
+            times[1] / times[0],
+            "times",
+            Bar::limit(Below(1.5)),
+        ),
+    ]
+}
+
+fn application(number: usize) -> StackSpec {
+    let name = format!("application{number}");
+    let services = APPLICATION_SERVICES.map(|service| sleeper(&format!("{name}/{service}")));
+    StackSpec {
+        name,
+        services: services.into(),
+        ..StackSpec::default()
+    }
 }
 
 async fn measure(home: &Path, scene: Scene) -> Vec<Row> {

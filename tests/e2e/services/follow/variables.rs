@@ -36,12 +36,11 @@ END
         prints db://newest minictl compose config; minictl compose build
         key=$(minictl key create --stack shop ci); reader=$(minictl key create --stack shop --read-only reader)
         MINI_HOST= MINI_KEY=$key minictl up -d; has URL=db://newest
-        MINI_HOST= MINI_KEY=$key refuses 'not change them' minictl env PASSWORD=mine
+        MINI_HOST= MINI_KEY=$key minictl env PASSWORD=mine; has URL=db://mine
         minictl env -p blog TOKEN=hidden
         MINI_HOST= MINI_KEY=$key code 1 grep TOKEN <(MINI_HOST= MINI_KEY=$key minictl env -p blog 2>&1)
         MINI_HOST= MINI_KEY=$reader refuses read-only minictl env -p shop
-        touch .env; PASSWORD=guess MINI_HOST= MINI_KEY=$reader minictl plan 2>../said || true
-        grep "can't read the variables" ../said"#,
+        touch .env; PASSWORD=guess MINI_HOST= MINI_KEY=$reader refuses read-only minictl plan"#,
     );
 }
 

@@ -116,21 +116,8 @@ fn a_reader_can_test_no_guess_at_the_files_of_a_project() {
     .ok();
 
     let plan = "minictl stack plan -c shop.yml shop 2>&1";
-    for rename in ["", "sed -i s/db:/other:/ shop.yml;"] {
-        let [wrong, right] = ["wrong", "right"].map(|guess| {
-            let planned = reader(&format!(
-                "{rename} echo {guess} | tee seed >pw; {plan} --prune"
-            ));
-            (planned.code, planned.stdout)
-        });
-        assert_eq!(wrong, right);
-        assert!(right.1.contains("can't tell whether"), "{right:?}");
-    }
-    ci(&format!(
-        "sed -i s/other:/db:/ shop.yml; echo new >pw; {plan}"
-    ))
-    .code(2)
-    .has("./pw");
+    reader(plan).code(1).has("read-only");
+    ci(&format!("echo new >pw; {plan}")).code(2).has("./pw");
 
     // The raw replies have no digest of the files either.
     for method in [
