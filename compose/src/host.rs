@@ -109,7 +109,7 @@ impl Project {
         })
     }
 
-    /// The name in the files of a service that a dependency refers to: `db` for `shop_db`.
+    /// The name in the files of a service that a dependency refers to: `db` for `shop/db`.
     pub fn short_name<'a>(&self, full: &'a str) -> &'a str {
         model::short_name(&self.name, full)
     }

@@ -16,7 +16,7 @@
 //! })?;
 //!
 //! let web = &loaded.stack.services[0];
-//! assert_eq!(web.name, "shop_web");
+//! assert_eq!(web.name, "shop/web");
 //! assert_eq!(web.task.container.image, "nginx:1.27");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

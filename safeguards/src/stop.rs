@@ -171,7 +171,8 @@ pub struct Program {
 }
 
 impl Program {
-    /// Whether it may run until [`MAX_EXTENSION`] after the signal, if it is replaced or scaled down.
+    /// Whether it may run until [`MAX_EXTENSION`] after the signal, if it is replaced or scaled
+    /// down.
     pub fn gets_extension(self, has_grace_period: bool) -> bool {
         self.is_worker && self.handles_signal && !has_grace_period
     }

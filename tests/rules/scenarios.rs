@@ -11,7 +11,7 @@ const READING: &str = "attach backups completion config deployments df diff doct
 /// Commands that are not steps, with the reason. A noun stands for all of its verbs.
 const LEFT_OUT: &[(&str, &str)] = &[
     (
-        "up, down, stack deploy, container run, container rm",
+        "up, down, scale, stack deploy, container run, container rm",
         "other spellings of steps",
     ),
     (

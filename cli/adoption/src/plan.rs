@@ -280,7 +280,7 @@ mod tests {
 
     fn stack(mounts: &[MountSpec]) -> StackSpec {
         let mut service = ServiceSpec {
-            name: "shop_db".to_owned(),
+            name: "shop/db".to_owned(),
             ..ServiceSpec::default()
         };
         service.task.container.mounts = mounts.to_vec();

@@ -504,7 +504,7 @@ mod tests {
             {
                 let words: Vec<&str> = quoted.split_whitespace().skip(1).collect();
                 let (command, rest) = at(&words);
-                assert!(!command.has_subcommands(), "{quoted}");
+                assert!(!command.is_subcommand_required_set(), "{quoted}");
                 for flag in rest.iter().filter_map(|word| word.strip_prefix("--")) {
                     let flag = flag.split('=').next();
                     let known = command

@@ -42,7 +42,7 @@ fn unknown(line: &str) -> Option<String> {
     while let Some(word) = words.next() {
         let word = word.trim_matches(['[', ']', ',', '\'', '"', '.', '\\']);
         // Every verb has --help, and what follows -- is another program's.
-        if matches!(word, "--" | "--help") {
+        if matches!(word, "--" | "--help" | "help") {
             return None;
         }
         if let Some(flag) = word.strip_prefix('-').filter(|flag| !flag.is_empty()) {

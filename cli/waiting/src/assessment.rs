@@ -228,7 +228,7 @@ mod tests {
         );
         let held = ServiceProgress {
             held: true,
-            full: "shop_web".to_owned(),
+            full: "shop/web".to_owned(),
             message: "1 of 3 tasks are of revision 2".to_owned(),
             rollout: Some(RolloutState::Updating),
             ..service(false, false, None, true)
@@ -253,7 +253,7 @@ mod tests {
         assert_eq!(
             assessment.reasons,
             [
-                "web: 1 of 3 tasks are of revision 2; continue with `minictl service approve shop_web`, or roll back with `minictl service cancel shop_web`"
+                "web: 1 of 3 tasks are of revision 2; continue with `minictl service approve shop/web`, or roll back with `minictl service cancel shop/web`"
             ]
         );
         let assessment = assess(&Progress {

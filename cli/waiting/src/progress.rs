@@ -358,7 +358,7 @@ pub(crate) mod tests {
                 },
                 ..Task::default()
             }),
-            name: format!("blog_web.{slot}"),
+            name: format!("blog/web.{slot}"),
             node_name: "node1".to_owned(),
             ..TaskView::default()
         }
@@ -370,7 +370,7 @@ pub(crate) mod tests {
             let service = Service {
                 id: "s1".to_owned(),
                 spec: ServiceSpec {
-                    name: "blog_web".to_owned(),
+                    name: "blog/web".to_owned(),
                     ..ServiceSpec::default()
                 },
                 rollout: Some(Rollout::default()),

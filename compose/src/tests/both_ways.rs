@@ -171,7 +171,7 @@ configs: {{settings: {{content: a}}}}"
         if let Some(naming) = &mut spec.task.naming {
             naming.origin = ComposeOrigin::default();
         }
-        (spec.name == "shop_web").then_some(spec)
+        (spec.name == "shop/web").then_some(spec)
     };
     let options = |project: &Project| {
         let service = project.services.iter().find(|one| one.name == "web");

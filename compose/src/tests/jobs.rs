@@ -56,7 +56,7 @@ fn a_job_of_a_stack_has_its_triggers_and_is_never_restarted() {
         report.task.container.command.as_ref().unwrap().words,
         ["report"]
     );
-    assert_eq!(report.depends_on[0].service, "shop_db");
+    assert_eq!(report.depends_on[0].service, "shop/db");
 
     let schedule = |cron: &str, is_set| JobSchedule {
         cron: cron.to_owned(),

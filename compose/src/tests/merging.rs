@@ -67,6 +67,6 @@ networks: {front: , back: }";
     let (project, warnings) = load(&[("main.yml", file)]);
 
     assert_eq!(project.services[0].spec.task.networks[0].aliases, ["db"]);
-    assert_eq!(project.services[1].spec.depends_on[0].service, "shop_db");
+    assert_eq!(project.services[1].spec.depends_on[0].service, "shop/db");
     assert!(warnings[0].message.contains("share no network"));
 }

@@ -47,8 +47,8 @@ pub fn full_name(application: &str, service: &str) -> String {
     format!("{application}/{service}")
 }
 
-/// Returns the name of a service or a task as Swarm spells it: `shop_db` for `shop/db`. DNS, Docker's
-/// API and the names of containers and volumes need this, because they allow no slash.
+/// Returns the name of a service or a task as Swarm spells it: `shop_db` for `shop/db`. DNS,
+/// Docker's API and the names of containers and volumes need this, because they allow no slash.
 pub fn swarm_name(name: &str) -> String {
     name.replace('/', "_")
 }

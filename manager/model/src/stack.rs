@@ -56,7 +56,7 @@ pub struct Deployment {
     /// A line for each service that it has changed, for people: `web: image, env`.
     #[prost(string, repeated, tag = "20")]
     pub changes: Vec<String>,
-    /// How it ended and why, for people: `rolled back: shop_web: 1 of 3 tasks failed`. It is empty
+    /// How it ended and why, for people: `rolled back: shop/web: 1 of 3 tasks failed`. It is empty
     /// if the deployment is pending or has succeeded.
     #[prost(string, tag = "7")]
     pub error: String,

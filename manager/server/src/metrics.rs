@@ -27,7 +27,7 @@
 //! | `mini_orchestrator_commits_total` | counter | | transactions of the orchestrator |
 //! | `mini_orchestrator_commit_seconds_total` | counter | | time until they were committed |
 //! | `mini_orchestrator_changes_total` | counter | | changes in them |
-//! | `mini_orchestrator_refused_total` | counter | | transactions that had a conflict or were refused |
+//! | `mini_orchestrator_refused_total` | counter | | transactions that were refused |
 //!
 //! What belongs to the leader's work counts on the manager that led at that time.
 

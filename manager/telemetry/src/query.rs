@@ -201,30 +201,29 @@ mod tests {
         let has = |typed: &str, service| {
             Names::Typed(vec![typed.to_owned()]).has(service, Some("shop.test:8080/api"))
         };
-        for service in ["shop_web", "shop/web"] {
-            for typed in [
-                service,
-                "shop",
-                "web",
-                "shop_web",
-                "Shop.test",
-                "http://shop.test:8080/api/",
-            ] {
-                assert!(has(typed, service), "{typed} {service}");
-            }
-            for typed in ["sho", "eb", "shop.tes", "shop.test:80", "test"] {
-                assert!(!has(typed, service), "{typed} {service}");
-            }
+        let service = "shop/web";
+        for typed in [
+            service,
+            "shop",
+            "web",
+            "shop_web",
+            "Shop.test",
+            "http://shop.test:8080/api/",
+        ] {
+            assert!(has(typed, service), "{typed}");
+        }
+        for typed in ["sho", "eb", "shop.tes", "shop.test:80", "test"] {
+            assert!(!has(typed, service), "{typed}");
         }
     }
 
     #[test]
     fn an_application_lacks_the_services_of_others_that_have_its_name() {
         let shop = Names::Applications(["shop".to_owned()].into());
-        for service in ["shop/web", "shop_web", "shop", "/shop"] {
+        for service in ["shop/web", "shop", "/shop"] {
             assert!(shop.has(service, None), "{service}");
         }
-        for service in ["tools/shop", "tools_shop", "shops/web"] {
+        for service in ["tools/shop", "shop_web", "shops/web"] {
             assert!(!shop.has(service, None), "{service}");
         }
     }
@@ -234,11 +233,11 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         let selection = Selection {
             names: Names::All,
-            permitted: Some([("shop_web".to_owned(), at(100))].into()),
+            permitted: Some([("shop/web".to_owned(), at(100))].into()),
         };
-        assert!(selection.has("shop_web", None, at(100)));
-        assert!(!selection.has("shop_web", None, at(99)));
+        assert!(selection.has("shop/web", None, at(100)));
+        assert!(!selection.has("shop/web", None, at(99)));
         assert!(!selection.has("shop/web", None, at(100)));
-        assert!(!selection.has("blog_web", None, at(100)));
+        assert!(!selection.has("blog/web", None, at(100)));
     }
 }

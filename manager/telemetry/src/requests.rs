@@ -370,12 +370,12 @@ mod tests {
     fn a_deploy_key_gets_no_foreign_requests_by_their_host() {
         let selection = Selection {
             names: Names::Typed(vec!["blog.test".to_owned()]),
-            permitted: Some([("shop_web".to_owned(), Timestamp::UNIX_EPOCH)].into()),
+            permitted: Some([("shop/web".to_owned(), Timestamp::UNIX_EPOCH)].into()),
         };
         for (service, is_seen) in [
             (None, false),
-            (Some("blog_web"), false),
-            (Some("shop_web"), true),
+            (Some("blog/web"), false),
+            (Some("shop/web"), true),
         ] {
             let request = Request {
                 host: Some("blog.test".to_owned()),

@@ -24,7 +24,7 @@ const MOVE_TIME: SignedDuration = SignedDuration::from_mins(1);
 pub struct Entry {
     /// When it has begun.
     pub time: Timestamp,
-    /// What has happened, such as `shop_db was moved from node1 to node2`.
+    /// What has happened, such as `shop/db was moved from node1 to node2`.
     pub text: String,
 }
 
@@ -356,20 +356,20 @@ mod tests {
         Timestamp::from_second(1_800_000_000 + second).unwrap()
     }
 
-    /// Returns a node on which `shop_db` runs in these seconds of ten minutes.
+    /// Returns a node on which `shop/db` runs in these seconds of ten minutes.
     fn node(name: &str, runs: Range<i64>) -> NodeResponse {
         let frame = |second| {
             let mut frame = Frame::starting_at(at(second));
             if runs.contains(&second) {
-                let usage = frame.services.entry("shop_db".to_owned()).or_default();
+                let usage = frame.services.entry("shop/db".to_owned()).or_default();
                 usage.measured_ms = 10_000;
             }
             if second == runs.start {
-                frame.note(at(second + 1), "shop_db", ChangeKind::Started(None));
+                frame.note(at(second + 1), "shop/db", ChangeKind::Started(None));
                 frame.releases.insert(Release {
                     time: at(0),
                     version: "deployment 3".to_owned(),
-                    service: "shop_db".to_owned(),
+                    service: "shop/db".to_owned(),
                 });
             }
             frame
@@ -388,7 +388,7 @@ mod tests {
     fn fail_a_request(frame: &mut Frame) {
         let key = SiteKey {
             site: "shop.test".to_owned(),
-            service: "shop_web".to_owned(),
+            service: "shop/web".to_owned(),
         };
         let traffic = frame.sites.entry(key).or_default();
         traffic.count(Duration::ZERO, true);
@@ -413,9 +413,9 @@ mod tests {
         }
 
         let expected = [
-            "shop_db began to get new containers (deployment 3)",
+            "shop/db began to get new containers (deployment 3)",
             "2 of 4 requests to shop.test failed within 20s",
-            "shop_db was moved from node1 to node2",
+            "shop/db was moved from node1 to node2",
         ];
         assert_eq!(texts(nodes, &[]), expected);
     }
@@ -429,7 +429,7 @@ mod tests {
         ];
         assert_eq!(
             texts(nodes, &[])[1..],
-            ["shop_db got a new container on node2"]
+            ["shop/db got a new container on node2"]
         );
     }
 
@@ -437,10 +437,10 @@ mod tests {
     fn a_return_to_an_older_version_is_not_part_of_the_deployment() {
         let mut node = node("node1", 0..600);
         let started = |version: &str| ChangeKind::Started(Some(version.to_owned()));
-        node.answer.frames[1].note(at(10), "shop_db", started("deployment 3"));
-        node.answer.frames[2].note(at(20), "shop_db", started("deployment 2"));
+        node.answer.frames[1].note(at(10), "shop/db", started("deployment 3"));
+        node.answer.frames[2].note(at(20), "shop/db", started("deployment 2"));
 
-        let expected = ["shop_db got a new container (deployment 2)"];
+        let expected = ["shop/db got a new container (deployment 2)"];
         assert_eq!(texts(vec![node], &[])[1..], expected);
     }
 
@@ -448,8 +448,8 @@ mod tests {
     fn a_replica_that_is_added_just_after_a_deployment_is_not_part_of_it() {
         let mut node = node("node1", 0..600);
         let started = ChangeKind::Started(Some("deployment 3".to_owned()));
-        node.answer.frames[1].note(at(10), "shop_db", started.clone());
-        node.answer.frames[2].note(at(20), "shop_db", started);
+        node.answer.frames[1].note(at(10), "shop/db", started.clone());
+        node.answer.frames[2].note(at(20), "shop/db", started);
 
         let deployment = Deployment {
             application: "shop".to_owned(),
@@ -461,7 +461,7 @@ mod tests {
         };
         let expected = [
             "deployment 3 of shop began (up)",
-            "shop_db got a new container (deployment 3)",
+            "shop/db got a new container (deployment 3)",
         ];
         assert_eq!(texts(vec![node], &[deployment]), expected);
     }
@@ -471,14 +471,14 @@ mod tests {
         let mut node = node("node1", 0..600);
         let frame = &mut node.answer.frames[0];
         fail_a_request(frame);
-        frame.services.get_mut("shop_db").unwrap().oom_kills = 1;
+        frame.services.get_mut("shop/db").unwrap().oom_kills = 1;
         let kill = OomKill {
             time: at(4),
-            container: "shop_db.1".to_owned(),
+            container: "shop/db.1".to_owned(),
             limit_kib: Some(200 << 10),
             growth: None,
         };
-        frame.kills.insert("shop_db".to_owned(), kill);
+        frame.kills.insert("shop/db".to_owned(), kill);
 
         let deployment = Deployment {
             application: "shop".to_owned(),
@@ -493,7 +493,7 @@ mod tests {
         let expected = [
             "deployment 3 of shop began (up; commit 1a2b3c4; db: image); result: failed: db has exited",
             "1 of 2 requests to shop.test failed within 10s",
-            "shop_db.1 ran out of memory; its limit was 200MiB",
+            "shop/db.1 ran out of memory; its limit was 200MiB",
         ];
         assert_eq!(texts(vec![node], &[deployment]), expected);
     }
@@ -503,13 +503,13 @@ mod tests {
         let mut nodes = vec![node("node1", 0..600), node("node2", 0..600)];
         for (delay, node) in (0..).zip(&mut nodes) {
             let frame = &mut node.answer.frames[9];
-            frame.note(at(90 + delay), "shop_web", ChangeKind::MaintenanceOn);
-            frame.note(at(95 + delay), "shop_web", ChangeKind::MaintenanceOff);
+            frame.note(at(90 + delay), "shop/web", ChangeKind::MaintenanceOn);
+            frame.note(at(95 + delay), "shop/web", ChangeKind::MaintenanceOff);
         }
 
         let expected = [
-            "the maintenance page of shop_web was switched on",
-            "the maintenance page of shop_web was switched off",
+            "the maintenance page of shop/web was switched on",
+            "the maintenance page of shop/web was switched off",
         ];
         assert_eq!(texts(nodes, &[])[1..], expected);
     }

@@ -47,8 +47,8 @@ pub enum Access {
 }
 
 impl Access {
-    /// Returns what is left of these permissions for the holder of a key. The managers enforce that;
-    /// it only keeps the views from offering what would fail.
+    /// Returns what is left of these permissions for the holder of a key. The managers enforce
+    /// that; it only keeps the views from offering what would fail.
     fn with_key(self, key: Option<&model::DeployKey>) -> Access {
         match key {
             None => self,

@@ -41,8 +41,8 @@ impl Ended {
     }
 }
 
-/// Is called once a second with the time for which a deployment has printed nothing, and with the end
-/// of its output. If it returns true, the deployment is interrupted.
+/// Is called once a second with the time for which a deployment has printed nothing, and with the
+/// end of its output. If it returns true, the deployment is interrupted.
 pub type Watcher<'a> = &'a dyn Fn(Duration, &str) -> bool;
 
 /// Runs a `minictl` that deploys. Returns `None` if a signal

@@ -1,8 +1,8 @@
 //! Lets the verbs of containers take the names of services.
 //!
-//! `minictl logs shop/web` means `minictl compose -p shop logs web`. So does `minictl logs web` in the
-//! directory of the application, unless a container has exactly that name. A service goes before the
-//! beginning of an ID, as `db` may be.
+//! `minictl logs shop/web` means `minictl compose -p shop logs web`. So does `minictl logs web` in
+//! the directory of the application, unless a container has exactly that name. A service goes
+//! before the beginning of an ID, as `db` may be.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

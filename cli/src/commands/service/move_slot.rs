@@ -17,7 +17,7 @@ use crate::invocation::Invocation;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  minictl service move --without-data shop_db node3
+  minictl service move --without-data shop/db node3
   minictl service move --without-data queue.2 node1")]
 pub(crate) struct Args {
     /// Confirm that the data stays on the old node

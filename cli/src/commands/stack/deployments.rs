@@ -79,8 +79,8 @@ A commit that is being built, or that has changed nothing, has no number.
 pub(crate) struct Args {
     #[command(flatten)]
     name: NameArgs,
-    /// Print the end of the build log of this commit or deployment (default: the newest), and follow
-    /// it while it runs
+    /// Print the end of the build log of this commit or deployment (default: the newest), and
+    /// follow it while it runs
     #[arg(
         long,
         value_name = "COMMIT|NUMBER",
@@ -164,7 +164,8 @@ fn follow_log(client: &Client, id: &str) -> Outcome {
     }
 }
 
-/// Returns the part of a `log` that follows what was `printed`. Both are only the end of the output.
+/// Returns the part of a `log` that follows what was `printed`. Both are only the end of the
+/// output.
 fn unseen<'a>(printed: &str, log: &'a str) -> &'a str {
     let starts = printed.char_indices().map(|(at, _)| at);
     let mut overlaps = starts.filter_map(|at| {

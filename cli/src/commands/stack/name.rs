@@ -58,6 +58,6 @@ pub(super) fn client(name: &str, invocation: &Invocation) -> Result<Client, Fail
 /// Returns the error for an application that has no deployments.
 pub(super) fn not_a_stack(name: &str) -> Failure {
     Failure::new(format!(
-        "only a stack has deployments, and {name} is not one; see `minictl stack ls`. As root on a host where minid runs, `minictl up` makes a stack of a new application, and `minictl compose adopt` of a project"
+        "this works only for a stack, and {name} is not one; see `minictl stack ls`. As root on a host where minid runs, `minictl up` makes a stack of a new application, and `minictl compose adopt` of a project"
     ))
 }

@@ -70,9 +70,9 @@ volumes:
         .iter()
         .map(|service| service.name.as_str())
         .collect();
-    assert_eq!(names, ["s_db", "s_web"]);
+    assert_eq!(names, ["s/db", "s/web"]);
     let web = &stack.services[1];
-    assert_eq!(web.depends_on[0].service, "s_db");
+    assert_eq!(web.depends_on[0].service, "s/db");
     assert_eq!(web.labels, StackSpec::labels("s"));
     assert_eq!(web.task.container.labels, StackSpec::labels("s"));
     let attached = |network: &str, aliases: &[&str]| NetworkAttachment {
@@ -84,7 +84,7 @@ volumes:
         web.task.networks,
         [
             attached("corporate", &["web"]),
-            attached("s_front", &["web", "www"])
+            attached("s/front", &["web", "www"])
         ]
     );
     assert_eq!(
@@ -96,7 +96,7 @@ volumes:
         .iter()
         .map(|network| network.name.as_str())
         .collect();
-    assert_eq!(networks, ["s_default", "s_front"]);
+    assert_eq!(networks, ["s_default", "s/front"]);
     let mounts: Vec<(&str, usize)> = web
         .task
         .container
@@ -539,7 +539,7 @@ fn dependencies_are_converted() {
         )
     };
     let expected = |condition: DependencyCondition, optional, restart| Dependency {
-        service: "s_b".to_owned(),
+        service: "s/b".to_owned(),
         condition: condition as i32,
         optional,
         restart,

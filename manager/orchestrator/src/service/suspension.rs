@@ -77,7 +77,8 @@ fn stop_task<'a>(draft: &mut Draft<'a, '_>, task: &'a Task, suspension: Suspensi
 
     if !is_runnable(task) {
         draft.wait_for_end(task);
-        // This also ends the extended grace period and the reserve of a task that an update has replaced.
+        // This also ends the extended grace period and the reserve of a task that an update has
+        // replaced.
         if task.is_live() && task.stop_terms != Some(terms) {
             draft.change(task).stop_terms = Some(terms);
         }

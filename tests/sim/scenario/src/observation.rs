@@ -316,9 +316,9 @@ impl Container {
         self.mount.as_ref().map(|mount| mount.volume.as_str())
     }
 
-    /// Returns the full name of its service, such as `shop_db`.
+    /// Returns the full name of its service, such as `shop/db`.
     pub fn service_name(&self) -> String {
-        format!("{}_{}", self.owner.name(), self.service)
+        format!("{}/{}", self.owner.name(), self.service)
     }
 
     /// Whether it is a task of the cluster.

@@ -1,8 +1,9 @@
 //! Serves the page, and a WebSocket for its session.
 //!
 //! The files of the page contain no data and need no login. All data goes over the WebSocket, whose
-//! first message is a token or a deploy key. There are no cookies: a browser would send them to every port of the
-//! host, also to those of containers, and along with requests that other sites cause.
+//! first message is a token or a deploy key. There are no cookies: a browser would send them to
+//! every port of the host, also to those of containers, and along with requests that other sites
+//! cause.
 
 mod files;
 mod keys;

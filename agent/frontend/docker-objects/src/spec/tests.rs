@@ -86,7 +86,7 @@ fn fields_and_labels_become_settings() {
         .iter()
         .map(|dependency| dependency.service.as_str())
         .collect();
-    assert_eq!(waits_for, ["blog_db", "proxy"]);
+    assert_eq!(waits_for, ["blog/db", "proxy"]);
     assert_eq!(spec.endpoint.ports[0].mode(), PublishMode::Http);
     assert_eq!(
         spec.labels.keys().collect::<Vec<_>>(),

@@ -13,7 +13,8 @@ use crate::names::OUR_LINKS;
 
 /// The IPv4 address of external clients. It is reserved (RFC 1112), so no real client has it.
 const EXTERNAL_IPV4: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 1);
-/// The IPv6 address of external clients: 240.0.0.1 with the prefix of translated addresses (RFC 6052).
+/// The IPv6 address of external clients: 240.0.0.1 with the prefix of translated addresses (RFC
+/// 6052).
 pub const EXTERNAL_IPV6: Ipv6Addr = Ipv6Addr::new(0x64, 0xff9b, 0, 0, 0, 0, 0xf000, 1);
 
 /// Returns the chain that gives external clients their address, before any table masquerades them.
@@ -56,8 +57,8 @@ pub(super) fn chain(family: Family) -> Chain {
     }
 }
 
-/// Returns the rule that gives the address of external clients to the clients whom a proxy on this host
-/// forwards. It belongs in an IPv4 table, before any rule that masquerades.
+/// Returns the rule that gives the address of external clients to the clients whom a proxy on this
+/// host forwards. It belongs in an IPv4 table, before any rule that masquerades.
 pub fn translate_proxied() -> Vec<Clause> {
     vec![
         Clause::Source(IpAddr::V4(proxy::EXTERNAL_SOURCE).into()),

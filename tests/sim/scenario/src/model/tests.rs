@@ -73,7 +73,7 @@ impl Scene {
         home.link = Link::Off;
         home.membership = Membership::Down;
         home.containers.clear();
-        self.now.problems = vec!["shop_db waits for shop_data".to_owned()];
+        self.now.problems = vec!["shop/db waits for shop_data".to_owned()];
     }
 
     #[track_caller]
@@ -280,7 +280,7 @@ fn the_list_of_problems_is_compared_with_the_truth() {
     scene.expect_after_wait(&[Kind::DataNotFound, Kind::ProblemMissing]);
 
     let mut scene = Scene::new();
-    scene.now.problems = vec!["shop_web is unwell".to_owned()];
+    scene.now.problems = vec!["shop/web is unwell".to_owned()];
     scene.expect_after_wait(&[Kind::ProblemInvented]);
 
     let mut scene = Scene::new();

@@ -121,7 +121,7 @@ impl Chaos {
             };
             tasks.iter().filter(well).count()
         };
-        for (name, completions) in [("once", 3), ("tick", 2), ("shop_migrate", 1)] {
+        for (name, completions) in [("once", 3), ("tick", 2), ("shop/migrate", 1)] {
             let service = self.world.service(name);
             let done = complete(name, service.job_iteration);
             self.hold(done == completions, || {

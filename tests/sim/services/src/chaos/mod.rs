@@ -319,9 +319,9 @@ fn zone(rng: &mut Rng) -> &'static str {
 
 fn part_of_shop(rng: &mut Rng) -> &'static [&'static str] {
     match rng.below(4) {
-        0 => &["shop_db"],
-        1 => &["shop_front"],
-        _ => &["shop_db", "shop_migrate", "shop_front"],
+        0 => &["shop/db"],
+        1 => &["shop/front"],
+        _ => &["shop/db", "shop/migrate", "shop/front"],
     }
 }
 

@@ -103,18 +103,18 @@ impl Chaos {
 pub(super) fn shop(version: u64) -> StackSpec {
     let image = |name: &str| format!("{name}:{version}");
     let mut migrate = after(
-        job("shop_migrate", &image("migrate"), 1),
-        "shop_db",
+        job("shop/migrate", &image("migrate"), 1),
+        "shop/db",
         DependencyCondition::Healthy,
     );
     migrate.task.restart.max_attempts = 2;
     let mut front = after(
-        replicated("shop_front", &image("front"), 3),
-        "shop_migrate",
+        replicated("shop/front", &image("front"), 3),
+        "shop/migrate",
         DependencyCondition::CompletedSuccessfully,
     );
     front.depends_on.push(Dependency {
-        service: "shop_db".to_owned(),
+        service: "shop/db".to_owned(),
         condition: DependencyCondition::Healthy.into(),
         restart: version == 2,
         ..Dependency::default()
@@ -126,7 +126,7 @@ pub(super) fn shop(version: u64) -> StackSpec {
     stack(
         "shop",
         vec![
-            probed(replicated("shop_db", &image("db"), 1)),
+            probed(replicated("shop/db", &image("db"), 1)),
             migrate,
             front,
         ],

@@ -284,7 +284,7 @@ impl Simulation {
         name: &str,
         operation: Operation,
     ) -> Result<(), Box<dyn Error>> {
-        let known = self.state.services().named(&format!("{stack}_{name}"));
+        let known = self.state.services().named(&format!("{stack}/{name}"));
         let known = known.filter(|found| !found.removing);
         let known = known.ok_or("no such service")?;
 

@@ -93,11 +93,11 @@ fn a_deployment_does_not_get_the_result_of_a_later_one() {
 #[test]
 fn a_deployment_does_not_get_the_result_of_a_later_command() {
     let commands: [fn(&mut World); 5] = [
-        |world| world.update("shop_web", |web| web.task.container.image = "web:2".into()),
-        |world| world.scale("shop_web", 0),
-        |world| world.cancel("shop_web").expect("it is being updated"),
-        |world| world.roll_back("shop_web").expect("it is being updated"),
-        |world| world.remove("shop_web"),
+        |world| world.update("shop/web", |web| web.task.container.image = "web:2".into()),
+        |world| world.scale("shop/web", 0),
+        |world| world.cancel("shop/web").expect("it is being updated"),
+        |world| world.roll_back("shop/web").expect("it is being updated"),
+        |world| world.remove("shop/web"),
     ];
     for (index, command) in commands.into_iter().enumerate() {
         let mut world = deployed();
@@ -162,7 +162,7 @@ fn a_result_stays_and_a_repetition_gets_its_own() {
 
     world.remove_node("n2");
     world.run_for(2 * MINUTE);
-    assert!(world.status("shop_db").failing);
+    assert!(world.status("shop/db").failing);
     up(&mut world, &shop("web:2"));
     assert_eq!(outcome(&world, 3), Succeeded);
 }
@@ -199,7 +199,7 @@ fn the_last_good_deployment_outlives_any_number_of_bad_ones() {
     world.roll_back_stack("shop", None).expect("one has worked");
     world.run_for(2 * MINUTE);
     assert_eq!(outcome(&world, 30), Succeeded);
-    assert_eq!(image(&world, "shop_api"), "api:2");
-    assert_eq!(image(&world, "shop_web"), "web:2");
+    assert_eq!(image(&world, "shop/api"), "api:2");
+    assert_eq!(image(&world, "shop/web"), "web:2");
     assert!(world.view().services().named("shop_extra").is_none());
 }

@@ -48,11 +48,11 @@ fn a_deployment_that_changes_only_its_migration_gets_the_result_of_that() {
             for (image, expected) in [("slow:1", Succeeded), ("fails-late:1", RolledBack)] {
                 let mut world = world();
                 for image in ["good:1", image] {
-                    let mut migrate = mode("shop_migrate", image, 1);
+                    let mut migrate = mode("shop/migrate", image, 1);
                     migrate.task.restart.set_condition(restart);
                     let web = after(
-                        replicated("shop_web", "web:1", 1),
-                        "shop_migrate",
+                        replicated("shop/web", "web:1", 1),
+                        "shop/migrate",
                         CompletedSuccessfully,
                     );
                     world.deploy(&stack("shop", vec![migrate, web])).unwrap();

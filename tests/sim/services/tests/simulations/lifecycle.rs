@@ -164,19 +164,19 @@ fn blog(version: u32) -> model::StackSpec {
     stack(
         "blog",
         vec![
-            probed(replicated("blog_db", &image("db"), 1)),
+            probed(replicated("blog/db", &image("db"), 1)),
             after(
-                job("blog_migrate", &image("migrate"), 1),
-                "blog_db",
+                job("blog/migrate", &image("migrate"), 1),
+                "blog/db",
                 DependencyCondition::Healthy,
             ),
             after(
                 after(
                     replicated("blog_server", &image("server"), 3),
-                    "blog_db",
+                    "blog/db",
                     DependencyCondition::Healthy,
                 ),
-                "blog_migrate",
+                "blog/migrate",
                 DependencyCondition::CompletedSuccessfully,
             ),
         ],
@@ -210,8 +210,8 @@ fn a_stack_starts_in_the_order_of_what_it_waits_for() {
     );
     assert!(world.settle(5 * MINUTE), "{:?}", world.statuses());
     let began = |world: &World, name: &str| world.tasks(name)[0].status.at;
-    assert!(began(&world, "blog_db") < began(&world, "blog_migrate"));
-    assert!(began(&world, "blog_migrate") <= began(&world, "blog_server"));
+    assert!(began(&world, "blog/db") < began(&world, "blog/migrate"));
+    assert!(began(&world, "blog/migrate") <= began(&world, "blog_server"));
     world.deploy(&blog(2)).expect("it can be meant");
     world.run_for(MINUTE);
     assert!(world.settle(10 * MINUTE), "{:?}", world.statuses());
@@ -249,7 +249,7 @@ fn a_leader_may_die_at_every_commit_of_a_deployment_and_of_an_update() {
             "death {death}: {:?}",
             world.statuses()
         );
-        for name in ["blog_db", "blog_server"] {
+        for name in ["blog/db", "blog_server"] {
             let revisions: Vec<_> = world
                 .running(name)
                 .iter()

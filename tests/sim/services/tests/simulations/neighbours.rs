@@ -40,7 +40,7 @@ fn replacement_time(is_attacked: bool) -> Duration {
     }
     world.image("crash", Behaviour::ending(100, 1));
     world
-        .deploy(&stack("shop", vec![replicated("shop_web", "web", 1)]))
+        .deploy(&stack("shop", vec![replicated("shop/web", "web", 1)]))
         .unwrap();
     world.run_for(Duration::from_secs(10));
     let key = DeployKey {
@@ -51,7 +51,7 @@ fn replacement_time(is_attacked: bool) -> Duration {
     too_much.networks = (0..4096).map(network).collect();
     assert!(keys::check_spec(world.view(), &key, &too_much).is_err());
 
-    let old = world.running("shop_web").remove(0);
+    let old = world.running("shop/web").remove(0);
     let node = world
         .view()
         .nodes()
@@ -64,7 +64,7 @@ fn replacement_time(is_attacked: bool) -> Duration {
     let began = world.now();
     let mut round = 0;
     while world
-        .running("shop_web")
+        .running("shop/web")
         .iter()
         .all(|task| task.id == old.id)
     {

@@ -9,20 +9,20 @@ use world::{Behaviour, World};
 
 const MINUTE: Duration = Duration::from_mins(1);
 const STOP: Operation = Operation::Stop { timeout_ms: None };
-const ALL: [&str; 4] = ["shop_db", "shop_migrate", "shop_web", "shop_tick"];
+const ALL: [&str; 4] = ["shop/db", "shop/migrate", "shop/web", "shop_tick"];
 
 fn shop(web_image: &str) -> StackSpec {
-    let migrate = job("shop_migrate", "job", 1);
-    let web = replicated("shop_web", web_image, 2);
+    let migrate = job("shop/migrate", "job", 1);
+    let web = replicated("shop/web", web_image, 2);
     let mut tick = job("shop_tick", "job", 1);
     "* * * * *".clone_into(&mut tick.schedule);
 
     let services = vec![
-        probed(replicated("shop_db", "db", 1)),
-        after(migrate, "shop_db", DependencyCondition::Healthy),
+        probed(replicated("shop/db", "db", 1)),
+        after(migrate, "shop/db", DependencyCondition::Healthy),
         after(
             web,
-            "shop_migrate",
+            "shop/migrate",
             DependencyCondition::CompletedSuccessfully,
         ),
         tick,
@@ -64,8 +64,8 @@ fn processes(world: &World) -> usize {
 #[test]
 fn a_stop_outlasts_reboots_and_leaders_and_a_start_brings_back_the_same_containers() {
     let mut world = running_shop();
-    let before = ["shop_db", "shop_web"].map(|name| containers(&world, name));
-    let migration = world.tasks("shop_migrate");
+    let before = ["shop/db", "shop/web"].map(|name| containers(&world, name));
+    let migration = world.tasks("shop/migrate");
 
     operate(&mut world, &ALL, STOP);
     let runs = world.service("shop_tick").job_iteration;
@@ -80,9 +80,9 @@ fn a_stop_outlasts_reboots_and_leaders_and_a_start_brings_back_the_same_containe
     assert_eq!(world.service("shop_tick").job_iteration, runs);
 
     operate(&mut world, &ALL, Operation::Start);
-    let after = ["shop_db", "shop_web"].map(|name| containers(&world, name));
+    let after = ["shop/db", "shop/web"].map(|name| containers(&world, name));
     assert_eq!(after, before);
-    assert_eq!(world.tasks("shop_migrate"), migration);
+    assert_eq!(world.tasks("shop/migrate"), migration);
     world.run_for(2 * MINUTE);
     assert!(world.service("shop_tick").job_iteration > runs);
 }
@@ -98,8 +98,8 @@ fn a_service_stops_after_those_that_depend_on_it_through_a_job() {
 
     world.operate(&ALL, STOP).unwrap();
     world.run_for(Duration::from_secs(2));
-    assert_eq!(world.serving("shop_web"), 0);
-    assert_eq!(world.serving("shop_db"), 1);
+    assert_eq!(world.serving("shop/web"), 0);
+    assert_eq!(world.serving("shop/db"), 1);
 
     operate(&mut world, &ALL, Operation::Kill);
     assert_eq!(processes(&world), 0);
@@ -124,11 +124,11 @@ fn a_deployment_starts_a_stopped_service_only_if_it_is_about_that() {
         ("up", shop("web:1"), 2),
     ] {
         let mut world = running_shop();
-        operate(&mut world, &["shop_web"], STOP);
+        operate(&mut world, &["shop/web"], STOP);
 
         world.deploy(&spec).unwrap();
         assert!(world.settle(5 * MINUTE), "{what}");
-        assert_eq!(world.running("shop_web").len(), running, "{what}");
+        assert_eq!(world.running("shop/web").len(), running, "{what}");
     }
 }
 
@@ -143,30 +143,30 @@ fn a_drain_starts_nothing_and_the_next_start_uses_another_node() {
 
     operate(&mut world, &ALL, Operation::Start);
     assert_eq!(world.processes("n1"), 0);
-    assert_eq!(world.running("shop_web").len(), 2);
+    assert_eq!(world.running("shop/web").len(), 2);
 }
 
 #[test]
 fn a_paused_service_keeps_its_containers_and_its_replacements_are_paused_too() {
     let mut world = running_shop();
-    let before = containers(&world, "shop_web");
+    let before = containers(&world, "shop/web");
     let frozen = |world: &World| {
-        let tasks = world.running("shop_web");
+        let tasks = world.running("shop/web");
         tasks.iter().filter(|task| task.status.paused).count()
     };
 
-    operate(&mut world, &["shop_web"], Operation::Pause);
+    operate(&mut world, &["shop/web"], Operation::Pause);
     world.run_for(10 * MINUTE);
-    assert_eq!(containers(&world, "shop_web"), before);
+    assert_eq!(containers(&world, "shop/web"), before);
     assert_eq!(frozen(&world), 2);
-    assert!(world.operate(&["shop_web"], Operation::Start).is_err());
+    assert!(world.operate(&["shop/web"], Operation::Start).is_err());
 
     world.availability("n1", Availability::Drain);
     world.run_for(5 * MINUTE);
     assert_eq!(world.processes("n1"), 0);
     assert_eq!(frozen(&world), 2);
 
-    world.operate(&["shop_web"], Operation::Unpause).unwrap();
+    world.operate(&["shop/web"], Operation::Unpause).unwrap();
     world.run_for(MINUTE);
     assert_eq!(frozen(&world), 0);
 }
@@ -182,32 +182,32 @@ fn created_services_have_containers_and_start_in_them() {
     assert!(world.settle(MINUTE), "{:?}", world.statuses());
     world.run_for(30 * MINUTE);
 
-    let created = world.tasks("shop_web");
+    let created = world.tasks("shop/web");
     let states: Vec<TaskState> = created.iter().map(|task| task.status.state()).collect();
     assert_eq!(states, [TaskState::Ready; 2]);
     assert_eq!(processes(&world), 0);
 
     operate(&mut world, &ALL, Operation::Start);
     let ids: Vec<String> = created.iter().map(|task| task.id.clone()).collect();
-    assert_eq!(containers(&world, "shop_web"), ids);
+    assert_eq!(containers(&world, "shop/web"), ids);
 }
 
 #[test]
 fn only_a_deployment_brings_back_removed_containers() {
     let mut world = running_shop();
-    let before = containers(&world, "shop_web");
+    let before = containers(&world, "shop/web");
 
-    operate(&mut world, &["shop_web"], STOP);
+    operate(&mut world, &["shop/web"], STOP);
     operate(&mut world, &ALL, Operation::RemoveContainers);
-    assert_eq!(world.tasks("shop_web"), []);
-    assert_eq!(world.running("shop_db").len(), 1);
+    assert_eq!(world.tasks("shop/web"), []);
+    assert_eq!(world.running("shop/db").len(), 1);
 
     operate(&mut world, &ALL, Operation::Start);
-    let web = world.service("shop_web");
+    let web = world.service("shop/web");
     assert_eq!(web.suspended(), Some(SuspensionKind::Removed));
 
     world.deploy(&shop("web:1")).unwrap();
     assert!(world.settle(MINUTE));
-    let after = containers(&world, "shop_web");
+    let after = containers(&world, "shop/web");
     assert!(after.len() == 2 && after.iter().all(|id| !before.contains(id)));
 }

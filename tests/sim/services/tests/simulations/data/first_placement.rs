@@ -24,7 +24,7 @@ fn a_new_service_goes_to_the_node_that_has_the_data() {
 #[test]
 fn an_external_volume_must_exist() {
     let mut world = cluster(1);
-    let mut spec = mounting(replicated("shop_db", "db", 2), "precious");
+    let mut spec = mounting(replicated("shop/db", "db", 2), "precious");
     spec.task.container.mounts[0].external = true;
     let shop = stack("shop", vec![spec]);
     let refusal = world.deploy(&shop).unwrap_err();
@@ -36,7 +36,7 @@ fn an_external_volume_must_exist() {
     world.create_data("n2", "precious");
     world.deploy(&shop).unwrap();
     world.run_for(LONG);
-    assert_eq!(nodes_of(&world, "shop_db"), ["n2", "n2"]);
+    assert_eq!(nodes_of(&world, "shop/db"), ["n2", "n2"]);
 }
 
 #[test]

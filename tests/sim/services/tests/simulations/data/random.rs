@@ -35,7 +35,7 @@ fn events() -> impl Strategy<Value = Vec<(Event, u64)>> {
 fn shop(version: u64, replicas: u64) -> StackSpec {
     let mut services = vec![
         probed(mounting(
-            replicated("s_db", "db", replicas.min(1)),
+            replicated("s/db", "db", replicas.min(1)),
             "pgdata",
         )),
         mounting(job("s_backup", "job", 1), "pgdata:ro"),
@@ -96,6 +96,6 @@ proptest! {
                 prop_assert!(nodes.len() == 1, "{slot} has run on {nodes:?}");
             }
         }
-        prop_assert_eq!(world.has_run_on("s_backup.1"), world.has_run_on("s_db.1"));
+        prop_assert_eq!(world.has_run_on("s_backup.1"), world.has_run_on("s/db.1"));
     }
 }

@@ -12,8 +12,8 @@ use super::{LONG, cluster};
 /// The service with the new image has no data, and doesn't say that it needs the others.
 fn shop(version: u32, files: &ServiceSpec) -> StackSpec {
     let services = vec![
-        on("n1", replicated("shop_web", &format!("web:{version}"), 1)),
-        on("n1", mounting(replicated("shop_db", "db", 1), "pgdata")),
+        on("n1", replicated("shop/web", &format!("web:{version}"), 1)),
+        on("n1", mounting(replicated("shop/db", "db", 1), "pgdata")),
         files.clone(),
     ];
     stack("shop", services)
@@ -37,7 +37,7 @@ fn release(files: &ServiceSpec, incident: fn(&mut VolumeWorld)) -> (Vec<String>,
 
     let warnings = world.deploy(&shop(2, files)).unwrap().join("\n");
     let has_started = |world: &VolumeWorld| {
-        let mut tasks = world.tasks("shop_web").into_iter();
+        let mut tasks = world.tasks("shop/web").into_iter();
         tasks.any(|task| task.revision == 2 && task.desired_state() == TaskState::Running)
     };
     let deadline = world.now() + LONG;
@@ -49,7 +49,7 @@ fn release(files: &ServiceSpec, incident: fn(&mut VolumeWorld)) -> (Vec<String>,
     let snapshots = world.deployment("shop", 1).unwrap().snapshots.clone();
     assert!(snapshots.iter().all(|one| one.name == snapshots[0].name));
     world.run_for(LONG);
-    let running = world.running("shop_web");
+    let running = world.running("shop/web");
     let revisions: Vec<u64> = running.iter().map(|task| task.revision).collect();
     assert_eq!(revisions, [2]);
 

@@ -18,7 +18,7 @@ use world::{Behaviour, World};
 
 const MINUTE: Duration = Duration::from_mins(1);
 const TICK: Duration = Duration::from_millis(50);
-const SERVERS: [&str; 2] = ["shop_api", "shop_web"];
+const SERVERS: [&str; 2] = ["shop/api", "shop/web"];
 
 fn server() -> Behaviour {
     Behaviour {
@@ -74,13 +74,13 @@ fn shop(version: u32) -> StackSpec {
         );
         attached(spec, "net")
     };
-    let migrate = job("shop_migrate", &format!("migrate:{version}"), 1);
+    let migrate = job("shop/migrate", &format!("migrate:{version}"), 1);
     let services = vec![
-        attached(replicated("shop_db", "db:1", 1), "net"),
-        after(migrate, "shop_db", Started),
-        after(service("api", 2), "shop_migrate", CompletedSuccessfully),
-        after(service("worker", 1), "shop_api", Started),
-        after(site(service("web", 2)), "shop_api", Started),
+        attached(replicated("shop/db", "db:1", 1), "net"),
+        after(migrate, "shop/db", Started),
+        after(service("api", 2), "shop/migrate", CompletedSuccessfully),
+        after(service("worker", 1), "shop/api", Started),
+        after(site(service("web", 2)), "shop/api", Started),
     ];
     world::specs::stack("shop", services)
 }
@@ -182,8 +182,8 @@ fn assert_runs(world: &World, spec: &StackSpec) {
 #[test]
 fn visitors_change_their_version_once() {
     let mut world = deployed(1);
-    world.guard("shop_web", 2);
-    world.guard("shop_api", 2);
+    world.guard("shop/web", 2);
+    world.guard("shop/api", 2);
 
     world.deploy(&shop(2)).unwrap();
     assert_eq!(watch_visitors(&mut world), ["1", "2"]);
@@ -197,15 +197,15 @@ fn the_old_side_is_kept_running_and_calls_itself() {
     world.deploy(&shop(2)).unwrap();
     run_until(&mut world, 2, Phase::Prove);
 
-    let api = endpoints::of(world.view(), &world.service("shop_api")).unwrap();
+    let api = endpoints::of(world.view(), &world.service("shop/api")).unwrap();
     let standby = api.standby.unwrap();
-    let web = world.service("shop_web");
+    let web = world.service("shop/web");
     assert!(standby.callers.contains(&format!("{}.2", web.id)));
     assert!(!standby.callers.contains(&format!("{}.1", web.id)));
-    assert_eq!(world.status("shop_worker").images, ["worker:1"]);
+    assert_eq!(world.status("shop/worker").images, ["worker:1"]);
 
     let old = world
-        .running("shop_api")
+        .running("shop/api")
         .into_iter()
         .find(|task| task.revision == 1);
     world.availability(&old.unwrap().node_id, model::Availability::Drain);
@@ -241,7 +241,7 @@ fn bad_versions() -> [(&'static str, Behaviour, &'static [&'static str]); 6] {
 fn grown_shop() -> StackSpec {
     let mut spec = shop(2);
     spec.services.push(replicated("shop_cache", "cache:1", 1));
-    edit(&mut spec, "shop_db", |mut db| {
+    edit(&mut spec, "shop/db", |mut db| {
         db.labels.insert("tier".to_owned(), "data".to_owned());
         db
     });
@@ -330,7 +330,7 @@ fn no_deployment_stops_a_migration() {
     world.image("migrate:2", Behaviour::ending(60_000, 0));
     world.deploy(&shop(2)).unwrap();
     world.run_for(Duration::from_secs(10));
-    let migration = world.running("shop_migrate")[0].id.clone();
+    let migration = world.running("shop/migrate")[0].id.clone();
 
     let without_job = StackSpec {
         prune: true,
@@ -347,13 +347,13 @@ fn no_deployment_stops_a_migration() {
 
     // A change of another service leaves the job alone.
     let mut next = shop(2);
-    edit(&mut next, "shop_web", |mut web| {
+    edit(&mut next, "shop/web", |mut web| {
         web.task.container.image = "web:3".to_owned();
         web
     });
     world.deploy(&next).unwrap();
     world.run_for(Duration::from_secs(10));
-    assert_eq!(world.running("shop_migrate")[0].id, migration);
+    assert_eq!(world.running("shop/migrate")[0].id, migration);
 
     world.run_for(3 * MINUTE);
     assert_runs(&world, &next);
@@ -372,7 +372,7 @@ fn a_migration_that_outlasts_its_release_is_named_and_goes_back_when_it_has_ende
         error.contains("job migrate of stack shop is still running"),
         "{error}"
     );
-    assert_eq!(world.running("shop_migrate").len(), 1);
+    assert_eq!(world.running("shop/migrate").len(), 1);
     assert_eq!(current_versions(&world), BTreeSet::from(["1".to_owned()]));
 
     world.run_for(30 * MINUTE);
@@ -409,7 +409,7 @@ fn cancelling_one_service_undoes_the_whole_release() {
     world.deploy(&shop(2)).unwrap();
     run_until(&mut world, 2, Phase::Prove);
 
-    world.cancel("shop_api").unwrap();
+    world.cancel("shop/api").unwrap();
     assert_eq!(watch_visitors(&mut world), ["1"]);
     assert_runs(&world, &shop(1));
 }
@@ -429,7 +429,7 @@ fn a_rolling_release_is_undone_as_a_whole_too() {
         let mut world = deployed(8);
         let version = |number| {
             let mut spec = shop(number);
-            edit(&mut spec, "shop_api", change);
+            edit(&mut spec, "shop/api", change);
             spec
         };
         world.deploy(&version(1)).unwrap();
@@ -457,7 +457,7 @@ fn a_rolling_release_is_undone_as_a_whole_too() {
 fn a_new_image_that_works_on_its_data_stays_and_is_named() {
     let version = |number| {
         let mut spec = shop(number);
-        edit(&mut spec, "shop_db", |mut db| {
+        edit(&mut spec, "shop/db", |mut db| {
             db.task.container.image = format!("db:{number}");
             mounting(db, "/srv/data")
         });
@@ -471,14 +471,14 @@ fn a_new_image_that_works_on_its_data_stays_and_is_named() {
     world.deploy(&version(2)).unwrap();
     world.run_for(2 * MINUTE);
     let error = &world.deployment("shop", 3).unwrap().error;
-    assert!(error.contains("shop_db keeps its new image"), "{error}");
+    assert!(error.contains("shop/db keeps its new image"), "{error}");
     assert!(
         error.contains("`minictl rollback -p shop --to 2`"),
         "{error}"
     );
-    assert_eq!(world.status("shop_db").images, ["db:2"]);
-    assert_eq!(world.status("shop_api").images, ["api:1"]);
-    assert_eq!(with_kept_image(&world), ["shop_db"]);
+    assert_eq!(world.status("shop/db").images, ["db:2"]);
+    assert_eq!(world.status("shop/api").images, ["api:1"]);
+    assert_eq!(with_kept_image(&world), ["shop/db"]);
 
     world.roll_back_stack("shop", Some(2)).unwrap();
     world.run_for(MINUTE);
@@ -496,12 +496,12 @@ fn a_renamed_service_gets_the_site_only_when_it_has_answered() {
         world.image("web:2", front);
         let mut renamed = shop(1);
         renamed.prune = true;
-        edit(&mut renamed, "shop_web", |mut web| {
-            web.name = "shop_front".to_owned();
+        edit(&mut renamed, "shop/web", |mut web| {
+            web.name = "shop/front".to_owned();
             web.task.container.image = "web:2".to_owned();
             web
         });
-        edit(&mut renamed, "shop_worker", |worker| ServiceSpec {
+        edit(&mut renamed, "shop/worker", |worker| ServiceSpec {
             name: "shop_jobs".to_owned(),
             ..worker
         });
@@ -529,10 +529,10 @@ fn a_renamed_service_gets_the_site_only_when_it_has_answered() {
         }
 
         if is_good {
-            assert_eq!(owners, ["shop_web", "shop_front"]);
+            assert_eq!(owners, ["shop/web", "shop/front"]);
             assert_runs(&world, &renamed);
         } else {
-            assert_eq!(owners, ["shop_web"]);
+            assert_eq!(owners, ["shop/web"]);
             assert_runs(&world, &shop(1));
         }
     }
@@ -547,7 +547,7 @@ fn a_first_deployment_whose_site_answers_with_errors_is_no_success_however_often
         ..server()
     };
     world.image("web:1", erring);
-    let spec = world::specs::stack("shop", vec![site(replicated("shop_web", "web:1", 1))]);
+    let spec = world::specs::stack("shop", vec![site(replicated("shop/web", "web:1", 1))]);
 
     for number in [1, 2] {
         world.deploy(&spec).unwrap();
@@ -561,8 +561,8 @@ fn a_release_needs_no_room_for_a_second_task() {
     let mut world = deployed(9);
     let version = |number| {
         let mut spec = shop(number);
-        edit(&mut spec, "shop_web", |_| {
-            let web = attached(replicated("shop_web", &format!("web:{number}"), 3), "net");
+        edit(&mut spec, "shop/web", |_| {
+            let web = attached(replicated("shop/web", &format!("web:{number}"), 3), "net");
             reserving(site(web), 5 << 30)
         });
         spec

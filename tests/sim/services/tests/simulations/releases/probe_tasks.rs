@@ -7,7 +7,7 @@ use super::*;
 /// Returns the shop with another version of `api` alone.
 fn with_api(version: u32) -> StackSpec {
     let mut spec = shop(1);
-    edit(&mut spec, "shop_api", |mut api| {
+    edit(&mut spec, "shop/api", |mut api| {
         api.task.container.image = format!("api:{version}");
         api
     });
@@ -16,7 +16,7 @@ fn with_api(version: u32) -> StackSpec {
 
 /// Returns the IDs of the site's tasks that get visitors.
 fn visited(world: &World) -> Vec<String> {
-    let mut tasks = world.tasks("shop_web");
+    let mut tasks = world.tasks("shop/web");
     tasks.retain(|task| endpoints::state(world.view(), task) == Some(EndpointState::Ready));
     tasks.iter().map(|task| task.id.clone()).collect()
 }
@@ -31,8 +31,8 @@ fn finish(world: &mut World, own: &[String]) {
     }
 
     world.run_for(MINUTE);
-    assert_eq!(world.running("shop_web").len(), own.len());
-    assert_eq!(world.service("shop_web").revision, 1);
+    assert_eq!(world.running("shop/web").len(), own.len());
+    assert_eq!(world.service("shop/web").revision, 1);
 }
 
 #[test]
@@ -43,15 +43,15 @@ fn only_the_probe_task_calls_the_new_side() {
     run_until(&mut world, 2, Phase::Prove);
     world.run_for(Duration::from_secs(2));
 
-    let web = world.service("shop_web");
-    let of_api = endpoints::of(world.view(), &world.service("shop_api")).unwrap();
+    let web = world.service("shop/web");
+    let of_api = endpoints::of(world.view(), &world.service("shop/api")).unwrap();
     let callers = of_api.standby.unwrap().callers;
     assert!(callers.contains(&format!("{}.2", web.id)));
     assert!(!callers.contains(&format!("{}.1", web.id)));
 
     let probed = endpoints::of(world.view(), &web).unwrap().standby.unwrap();
     assert!(probed.callers.is_empty() && !probed.ports.is_empty());
-    assert!(world.status("shop_web").converged);
+    assert!(world.status("shop/web").converged);
 
     finish(&mut world, &own);
     assert_eq!(outcome(&world, 2), Succeeded);
@@ -72,7 +72,7 @@ fn a_probe_task_that_does_not_start_holds_no_release_up() {
     finish(&mut world, &own);
     assert_eq!(outcome(&world, 2), Succeeded);
 
-    let mut tasks = world.tasks("shop_web").into_iter();
+    let mut tasks = world.tasks("shop/web").into_iter();
     assert!(tasks.any(|task| task.revision == 2 && task.desired_state() == TaskState::Shutdown));
 }
 
@@ -82,7 +82,7 @@ fn no_probe_task_outlives_its_release() {
         World::kill_leader,
         |world| drop(world.deploy(&with_api(3)).unwrap()),
         |world| world.roll_back_stack("shop", None).unwrap(),
-        |world| world.cancel("shop_api").unwrap(),
+        |world| world.cancel("shop/api").unwrap(),
     ];
     for interrupt in interruptions {
         let mut world = deployed(3);
@@ -90,7 +90,7 @@ fn no_probe_task_outlives_its_release() {
         world.deploy(&with_api(2)).unwrap();
         run_until(&mut world, 2, Phase::Prove);
         world.run_for(Duration::from_secs(2));
-        assert_eq!(world.running("shop_web").len(), own.len() + 1);
+        assert_eq!(world.running("shop/web").len(), own.len() + 1);
 
         interrupt(&mut world);
         finish(&mut world, &own);
