@@ -4,10 +4,10 @@ const { IMAGE, assert, checkAccessibility, click, eventually, execute, minictl, 
 const { createRepository, deployNow } = require("./repository.js");
 
 const folder = `${require("node:os").tmpdir()}/shop`;
-const release = createRepository(folder, IMAGE, "ports: [{published: 8080, target: 80, mode: http}]\n    labels: {mini.http.host: shop.test}");
+const release = createRepository(folder, IMAGE, "x-https: {host: shop.localhost, port: 80}");
 const serve = (text) => `echo ${text} >/tmp/index.html; exec httpd -f -h /tmp`;
-const visit = () => execute(on("node1", ["curl", "-sS", "-H", "Host: shop.test", "http://127.0.0.1:8080"]));
-const ALLOW = "--allow port=8080/http --allow host=shop.test --allow registry=127.0.0.1:5000";
+const visit = () => execute(on("node1", ["curl", "-sSk", "https://shop.localhost"]));
+const ALLOW = "--allow host=shop.localhost --allow registry=127.0.0.1:5000";
 
 /** In the page: returns the visible words that are drawn on more than one line. */
 function brokenWords() {
@@ -45,14 +45,14 @@ withPage(async (page, step) => {
   release({ author: "Ada", subject: "Try a new compiler", step: "echo the compiler says no; false", command: serve("third") });
   assert(!deployNow());
   release({ author: "Ada", subject: "Sell hats", command: serve("hats"), branch: "preview/hats" });
-  minictl(`follow add ${folder}#preview/* --interval 24h --domain preview.test ${ALLOW}`);
+  minictl(`follow add ${folder}#preview/* --interval 24h --domain preview.localhost ${ALLOW}`);
 
   await step("a key shows its application, with its branch and its previews", async () => {
-    await logIn(minictl(`key create dev -p shop ${ALLOW}`));
+    await logIn(minictl(`key create dev -p shop -p shop-preview  ${ALLOW}`));
     await shows(page, "#key-name", "dev");
     await shows(page, "#services", /follows .*main/);
     await page.locator("#services").getByRole("link", { name: "shop", exact: true }).click();
-    await shows(page, "#links", "shop-preview-hats");
+    await shows(page, "#links", "Preview of preview/hats");
   });
 
   await step("each deployment has its subject, author, result and build log", async () => {

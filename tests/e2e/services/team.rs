@@ -17,7 +17,7 @@ services:
     environment: {TOKEN: '${TOKEN:-none}'}
     labels: {token: '${TOKEN:-none}'}
     privileged: ${PRIVILEGED:-false}
-    ports: [{target: 80, published: '${PORT:-8080}', mode: http}]
+    x-https: {host: '$COMPOSE_PROJECT_NAME.localhost', port: 80}
 jobs:
   report:
     image: $IMAGE
@@ -27,8 +27,8 @@ jobs:
 
 /// Deploys `shop` and `bank`, and defines a command for each key.
 const TEAM: &str = r#"
-    page() { curl -fsS http://127.0.0.1:8080/; }
-    minictl up -d; PORT=8081 minictl up -d -p bank
+    page() { curl -fsSk https://shop.localhost; }
+    minictl up -d;  minictl up -d -p bank
     DEV=$(minictl key create dev -p shop -p blog)
     READER=$(minictl key create reader -p shop --read-only)
     dev() { MINI_HOST= MINI_KEY=$DEV minictl "$@"; }

@@ -62,7 +62,14 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
         let ids = replicas.iter().map(Replica::id);
         ids.map(|id| format!("{id}\n")).collect()
     } else {
-        let rows = replicas.iter().map(|replica| row(stack, replica, no_trunc));
+        let rows = replicas.iter().map(|replica| {
+            let mut row = row(stack, replica, no_trunc);
+            // Scripts for Compose expect the name in the file from `--format`.
+            if format.is_none() {
+                row["Service"] = model::full_name(&stack.name, &replica.service).into();
+            }
+            row
+        });
         listing(&rows.collect::<Vec<_>>(), &COLUMNS, format.as_deref())?
     };
     print(&text)?;
@@ -71,7 +78,7 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
         note_services(stack.deployed());
         for service in stack.services(&services)? {
             if let Some(kind) = service.suspended().filter(|_| service.is_stopped()) {
-                let name = stack.short_name(&service.spec.name);
+                let name = &service.spec.name;
                 print_stderr(&format!("Service {name} is {kind}\n"));
             }
         }
