@@ -75,10 +75,9 @@ fn next_steps(progress: &Progress) -> Vec<String> {
     let held = progress.services.iter().filter(|service| service.held);
     let way = |service: &ServiceProgress| {
         format!(
-            "{}: {}; continue with `minictl service approve {full}`, or roll back with `minictl service cancel {full}`",
-            service.name,
+            "{name}: {}; continue with `minictl service approve {name}`, or roll back with `minictl service cancel {name}`",
             service.message,
-            full = service.full,
+            name = service.name,
         )
     };
     held.map(way).collect()
@@ -228,7 +227,6 @@ mod tests {
         );
         let held = ServiceProgress {
             held: true,
-            full: "shop/web".to_owned(),
             message: "1 of 3 tasks are of revision 2".to_owned(),
             rollout: Some(RolloutState::Updating),
             ..service(false, false, None, true)
@@ -253,7 +251,7 @@ mod tests {
         assert_eq!(
             assessment.reasons,
             [
-                "web: 1 of 3 tasks are of revision 2; continue with `minictl service approve shop/web`, or roll back with `minictl service cancel shop/web`"
+                "web: 1 of 3 tasks are of revision 2; continue with `minictl service approve web`, or roll back with `minictl service cancel web`"
             ]
         );
         let assessment = assess(&Progress {

@@ -57,10 +57,7 @@ impl ReleaseProgress {
 /// A service.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct ServiceProgress {
-    /// Without the prefix of the stack.
     pub(crate) name: String,
-    /// With it.
-    pub(crate) full: String,
     pub(crate) job: bool,
     /// Whether it is a job with a schedule.
     pub(crate) scheduled: bool,
@@ -113,12 +110,12 @@ pub(crate) fn of_stack(
     changed: Option<&BTreeSet<String>>,
 ) -> Progress {
     let stack = view.stack.clone().unwrap_or_default();
-    let prefix = format!("{}/", stack.name);
+
     let mut services: Vec<ServiceProgress> = view
         .services
         .iter()
         .map(|service| {
-            let mut progress = of_view(service, tasks, &prefix);
+            let mut progress = of_view(service, tasks);
             progress.leaving |= stack.removing;
             let full = service.service.as_ref().map(|service| &service.spec.name);
             progress.concerned =
@@ -151,7 +148,7 @@ pub(crate) fn of_service(
     tasks: &[TaskView],
     before: Option<Timestamp>,
 ) -> Progress {
-    let progress = of_view(view, tasks, "");
+    let progress = of_view(view, tasks);
     let rollout = view
         .service
         .as_ref()
@@ -171,7 +168,7 @@ pub(crate) fn of_service(
     }
 }
 
-fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgress {
+fn of_view(view: &ServiceView, tasks: &[TaskView]) -> ServiceProgress {
     let service = view.service.clone().unwrap_or_default();
     let job = (view.completed > 0 && view.running == 0)
         || matches!(
@@ -182,7 +179,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         .iter()
         .filter(|task| of(task).is_some_and(|task| task.service_id == service.id))
         .collect();
-    let short = |name: &str| name.strip_prefix(prefix).unwrap_or(name).to_owned();
+
     let rollout = service.rollout.clone();
     let explain = |reason: &Reason| match reason.kind() {
         ReasonKind::Progress => format!("not all tasks are ready ({reason})"),
@@ -190,8 +187,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
     };
     let problems = view.reasons.iter().filter(|reason| reason.is_problem());
     ServiceProgress {
-        name: short(&service.spec.name),
-        full: service.spec.name.clone(),
+        name: service.spec.name.clone(),
         job,
         scheduled: !service.spec.schedules().is_empty(),
         manual: service.spec.is_triggered() && service.spec.schedules().is_empty(),
@@ -211,7 +207,7 @@ fn of_view(view: &ServiceView, tasks: &[TaskView], prefix: &str) -> ServiceProgr
         problems: problems.cloned().collect(),
         message: rollout.map_or_else(String::new, |rollout| rollout.message),
         reasons: view.reasons.iter().map(explain).collect(),
-        slots: slots(own.into_iter(), &short),
+        slots: slots(own.into_iter()),
     }
 }
 
@@ -220,10 +216,7 @@ fn of(view: &TaskView) -> Option<&Task> {
 }
 
 /// One task per slot: the newest one that should run, or else the newest.
-fn slots<'a>(
-    tasks: impl Iterator<Item = &'a TaskView>,
-    short: &dyn Fn(&str) -> String,
-) -> Vec<SlotProgress> {
+fn slots<'a>(tasks: impl Iterator<Item = &'a TaskView>) -> Vec<SlotProgress> {
     let mut best: BTreeMap<(u64, &str), (&TaskView, &Task)> = BTreeMap::new();
     for view in tasks {
         let Some(task) = of(view) else { continue };
@@ -249,7 +242,7 @@ fn slots<'a>(
         let state = task.status.state();
         let waiting = view.waiting.as_ref().map(Reason::to_string);
         SlotProgress {
-            name: short(&view.name),
+            name: view.name.clone(),
             state,
             settled: matches!(state, TaskState::Running | TaskState::Complete),
             node: view.node_name.clone(),
@@ -405,14 +398,17 @@ pub(crate) mod tests {
                 task("b", 1, Preparing, Timestamp::from_millis(4)),
                 task("c", 2, Failed, Timestamp::from_millis(3)),
             ],
-            &[("web.1", Preparing, ""), ("web.2", Failed, "exit 1")],
+            &[
+                ("blog/web.1", Preparing, ""),
+                ("blog/web.2", Failed, "exit 1"),
+            ],
         );
         check(
             &[
                 task("a", 1, Running, Timestamp::from_millis(1)),
                 task("b", 1, Preparing, Timestamp::from_millis(2)),
             ],
-            &[("web.1", Preparing, "")],
+            &[("blog/web.1", Preparing, "")],
         );
     }
 

@@ -48,7 +48,7 @@ withPage(async (page, step) => {
   minictl(`follow add ${folder}#preview/* --interval 24h --domain preview.localhost ${ALLOW}`);
 
   await step("a key shows its application, with its branch and its previews", async () => {
-    await logIn(minictl(`key create dev -p shop -p shop-preview  ${ALLOW}`));
+    await logIn(minictl(`key create dev -p shop -p shop-preview ${ALLOW}`));
     await shows(page, "#key-name", "dev");
     await shows(page, "#services", /follows .*main/);
     await page.locator("#services").getByRole("link", { name: "shop", exact: true }).click();

@@ -150,7 +150,7 @@ fn waiting_services_say_what_they_wait_for() {
         let told = running.stderr();
         let mut lines = told.lines();
         lines.any(|line| {
-            line.starts_with("web: ") && line.contains("waiting: db service_healthy 0/1")
+            line.starts_with("shop/web: ") && line.contains("waiting: db service_healthy 0/1")
         })
     });
     stack.set_flag("db");

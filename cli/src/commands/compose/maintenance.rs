@@ -13,7 +13,6 @@ use crate::invocation::Invocation;
 
 /// A service that has sites.
 struct Served {
-    /// Its name in the files.
     name: String,
     /// Its ID in the cluster.
     id: String,
@@ -66,7 +65,10 @@ pub(crate) fn perform(command: MaintenanceCommand, invocation: &Invocation) -> O
 
 /// Fails unless each of the `named` services has a site, and at least one has.
 fn check(application: &str, named: &[String], served: &[Served]) -> Result<(), Failure> {
-    let is_served = |name: &&String| served.iter().any(|service| service.name == **name);
+    let is_served = |name: &&String| {
+        let name = model::full_name(application, name);
+        served.iter().any(|service| service.name == name)
+    };
     let subject = match named.iter().find(|name| !is_served(name)) {
         Some(name) => format!("service {name}"),
         None if served.is_empty() => application.to_owned(),
@@ -82,7 +84,7 @@ fn of_stack(stack: &Stack, names: &[String]) -> Result<Vec<Served>, Failure> {
     let with_sites = services.filter(|service| !Site::served(&service.spec).is_empty());
 
     let served = with_sites.map(|service| Served {
-        name: stack.short_name(&service.spec.name).to_owned(),
+        name: service.spec.name.clone(),
         id: service.id.clone(),
         has_own_page: http::has_maintenance_page(&service.spec.labels),
     });

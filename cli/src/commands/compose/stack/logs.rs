@@ -49,10 +49,10 @@ pub(super) fn show(
         no_color: style.no_color,
     };
     let select = |line: LogLine| {
-        let task_name = stack.short_name(&line.task_name).to_owned();
-        let (service, slot) = task_name.rsplit_once('.').unwrap_or((&task_name, ""));
-        is_shown(service, slot).then(|| LogLine {
-            task_name: task_name.clone(),
+        let task_name = stack.short_name(&line.task_name);
+        let (service, slot) = task_name.rsplit_once('.').unwrap_or((task_name, ""));
+        let is_shown = is_shown(service, slot);
+        is_shown.then_some(LogLine {
             // As for a project, both streams are one log.
             stderr: false,
             ..line

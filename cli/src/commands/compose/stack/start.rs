@@ -94,7 +94,7 @@ fn with_needed<'a>(
             let name = stack.short_name(&missing.spec.name);
             return Err(Failure::new(format!(
                 "service {} needs {name}, which has no container; run `minictl up -d {name}`",
-                stack.short_name(&service.spec.name)
+                service.spec.name
             )));
         }
     }

@@ -22,7 +22,7 @@ pub(super) fn wait(args: WaitArgs, stack: &Stack) -> Outcome {
     for service in &services {
         let newest = newest_of(service, &replicas);
         if newest.is_empty() {
-            let name = stack.short_name(&service.spec.name);
+            let name = &service.spec.name;
             return Err(format!("service {name} has not been started").into());
         }
         awaited.insert(&service.id, newest);

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use api::codec::SmallCodec;
 use api::cost::Incoming;
+use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt, TryFutureExt};
 use model::{DeployKey, Service, Task};
 use orchestrator::keys::{self, Intent};
@@ -47,6 +48,8 @@ const LARGE_CHANGE: Cost = Cost(RequestClass::Deployment, api::MAX_MESSAGE_BYTES
 
 type HttpRequest = http::Request<Body>;
 type HttpResponse = http::Response<Body>;
+/// Replies are boxed, because the futures of all methods together would overflow a thread's stack.
+type Reply = BoxFuture<'static, HttpResponse>;
 
 /// Answers a request of the deploy key with this ID.
 pub(crate) async fn answer(
@@ -82,96 +85,91 @@ impl KeyApi {
         let path = request.uri().path().to_owned();
         let method = path.strip_prefix("/mini.v1.").unwrap_or_default();
 
-        Ok(match method {
-            "Control/DeployStack" => self.unary(LARGE_CHANGE, request, Self::deploy).await,
-            "Control/CheckRights" => self.unary(LARGE_CHANGE, request, Self::check_rights).await,
-            "Control/CompareFiles" => self.unary(LARGE_CHANGE, request, Self::compare_files).await,
-            "Control/PrepareRelease" => self.unary(CHANGE, request, Self::prepare_release).await,
-            "Control/RollbackStack" => self.unary(CHANGE, request, Self::roll_back).await,
-            "Control/OperateServices" => self.unary(CHANGE, request, Self::operate).await,
-            "Control/QueryHistory" => self.unary(CHANGE, request, Self::history).await,
-            "Control/GetStack" => self.unary(QUESTION, request, Self::stack).await,
-            "Control/GetVariables" => self.unary(QUESTION, request, Self::variables).await,
-            "Control/ListStacks" => self.unary(QUESTION, request, Self::stacks).await,
-            "Control/GetService" => self.unary(QUESTION, request, Self::service).await,
-            "Control/ListServices" => self.unary(QUESTION, request, Self::services).await,
-            "Control/ListTasks" => self.unary(QUESTION, request, Self::tasks).await,
-            "Control/ListProblems" => self.unary(QUESTION, request, Self::problems).await,
-            "Control/ListImages" => self.unary(QUESTION, request, Self::images).await,
-            "Control/CountRequests" => self.unary(QUESTION, request, Self::count_requests).await,
-            "Control/Certificates" => self.unary(QUESTION, request, Self::certificates).await,
-            "Control/Logs" => self.stream(request, Self::logs).await,
-            "ImageUpload/FindLayers" | "ImageUpload/Upload" => self.upload(request).await?,
+        let reply = match method {
+            "Control/DeployStack" => self.unary(LARGE_CHANGE, request, Self::deploy),
+            "Control/CheckRights" => self.unary(LARGE_CHANGE, request, Self::check_rights),
+            "Control/CompareFiles" => self.unary(LARGE_CHANGE, request, Self::compare_files),
+            "Control/PrepareRelease" => self.unary(CHANGE, request, Self::prepare_release),
+            "Control/RollbackStack" => self.unary(CHANGE, request, Self::roll_back),
+            "Control/OperateServices" => self.unary(CHANGE, request, Self::operate),
+            "Control/QueryHistory" => self.unary(CHANGE, request, Self::history),
+            "Control/GetStack" => self.unary(QUESTION, request, Self::stack),
+            "Control/GetVariables" => self.unary(QUESTION, request, Self::variables),
+            "Control/ListStacks" => self.unary(QUESTION, request, Self::stacks),
+            "Control/GetService" => self.unary(QUESTION, request, Self::service),
+            "Control/ListServices" => self.unary(QUESTION, request, Self::services),
+            "Control/ListTasks" => self.unary(QUESTION, request, Self::tasks),
+            "Control/ListProblems" => self.unary(QUESTION, request, Self::problems),
+            "Control/ListImages" => self.unary(QUESTION, request, Self::images),
+            "Control/CountRequests" => self.unary(QUESTION, request, Self::count_requests),
+            "Control/Certificates" => self.unary(QUESTION, request, Self::certificates),
+            "Control/Logs" => self.stream(request, Self::logs),
+            "ImageUpload/FindLayers" | "ImageUpload/Upload" => {
+                return Box::pin(self.upload(request)).await;
+            }
             _ if self.key.is_of_follower() => return Err(not_for_keys()),
-            _ => Box::pin(self.route_for_people(method, request)).await?,
-        })
+            _ => self.route_for_people(method, request)?,
+        };
+        Ok(reply.await)
     }
 
-    async fn route_for_people(
-        self,
-        method: &str,
-        request: HttpRequest,
-    ) -> Result<HttpResponse, Status> {
+    fn route_for_people(self, method: &str, request: HttpRequest) -> Result<Reply, Status> {
         Ok(match method.strip_prefix("Control/").unwrap_or_default() {
-            "UpdateService" => {
-                self.unary(LARGE_CHANGE, request, Self::scale_or_restart)
-                    .await
-            }
-            "SetVariables" => self.unary(LARGE_CHANGE, request, Self::set_variables).await,
-            "RollbackService" => self.unary(CHANGE, request, Self::roll_back_service).await,
-            "ApproveService" => self.unary(CHANGE, request, Self::approve).await,
-            "CancelService" => self.unary(CHANGE, request, Self::cancel).await,
-            "SetMaintenance" => self.unary(CHANGE, request, Self::set_maintenance).await,
-            "OperateFollower" => self.unary(CHANGE, request, Self::operate_follower).await,
-            "GetFollowing" => self.unary(QUESTION, request, Self::following).await,
-            "ListDeployments" => self.unary(QUESTION, request, Self::deployments).await,
-            "GetBuild" => self.unary(QUESTION, request, Self::build).await,
-            "GetTask" => self.unary(QUESTION, request, Self::task).await,
-            "ListKeys" => self.unary(QUESTION, request, Self::own_key).await,
-            "ListVolumes" => self.unary(QUESTION, request, Self::volumes).await,
-            "ListEvents" => self.unary(QUESTION, request, Self::events).await,
-            "GetDetails" => self.unary(QUESTION, request, Self::details).await,
-            "Watch" => self.stream(request, Self::watch).await,
-            "WatchOverview" => self.stream(request, Self::overview).await,
-            "Run" => self.session(request, Self::run).await,
-            "Exec" => self.session(request, Self::exec).await,
-            "AccessTask" => self.session(request, Self::access_task).await,
+            "UpdateService" => self.unary(LARGE_CHANGE, request, Self::scale_or_restart),
+            "SetVariables" => self.unary(LARGE_CHANGE, request, Self::set_variables),
+            "RollbackService" => self.unary(CHANGE, request, Self::roll_back_service),
+            "ApproveService" => self.unary(CHANGE, request, Self::approve),
+            "CancelService" => self.unary(CHANGE, request, Self::cancel),
+            "SetMaintenance" => self.unary(CHANGE, request, Self::set_maintenance),
+            "OperateFollower" => self.unary(CHANGE, request, Self::operate_follower),
+            "GetFollowing" => self.unary(QUESTION, request, Self::following),
+            "ListDeployments" => self.unary(QUESTION, request, Self::deployments),
+            "GetBuild" => self.unary(QUESTION, request, Self::build),
+            "GetTask" => self.unary(QUESTION, request, Self::task),
+            "ListKeys" => self.unary(QUESTION, request, Self::own_key),
+            "ListVolumes" => self.unary(QUESTION, request, Self::volumes),
+            "ListEvents" => self.unary(QUESTION, request, Self::events),
+            "GetDetails" => self.unary(QUESTION, request, Self::details),
+            "Watch" => self.stream(request, Self::watch),
+            "WatchOverview" => self.stream(request, Self::overview),
+            "Run" => self.session(request, Self::run),
+            "Exec" => self.session(request, Self::exec),
+            "AccessTask" => self.session(request, Self::access_task),
             _ => return Err(not_for_keys()),
         })
     }
 
-    async fn unary<Q, A, F>(
+    fn unary<Q, A, F>(
         self,
         Cost(class, limit): Cost,
         request: HttpRequest,
         handler: fn(Self, Request<Q>) -> F,
-    ) -> HttpResponse
+    ) -> Reply
     where
         Q: Message + Incoming + Default + 'static,
         A: Message + 'static,
-        F: Future<Output = Result<A, Status>>,
+        F: Future<Output = Result<A, Status>> + Send + 'static,
     {
-        let _guard = self.budget.clone().turn(class).await;
+        let budget = self.budget.clone();
         let service = service_fn(move |message| {
             let api = self.clone();
-            async move { handler(api.refreshed()?, message).await.map(Response::new) }
+            Box::pin(async move { handler(api.refreshed()?, message).await.map(Response::new) })
         });
 
         let mut grpc = Grpc::new(SmallCodec::default()).max_decoding_message_size(limit);
-        grpc.unary(service, request).await
+        Box::pin(async move {
+            let _guard = budget.turn(class).await;
+            grpc.unary(service, request).await
+        })
     }
 
     /// Serves a stream of replies.
-    async fn stream<Q, A, S, F>(
-        self,
-        request: HttpRequest,
-        handler: fn(Self, Request<Q>) -> F,
-    ) -> HttpResponse
+    fn stream<Q, A, S, F>(self, request: HttpRequest, handler: fn(Self, Request<Q>) -> F) -> Reply
     where
         Q: Message + Incoming + Default + 'static,
         A: Message + 'static,
         S: Stream<Item = Result<A, Status>> + Send + Unpin + 'static,
-        F: Future<Output = Result<S, Status>>,
+        F: Future<Output = Result<S, Status>> + Send + 'static,
     {
         let service = service_fn(move |message| {
             let api = self.clone();
@@ -183,23 +181,22 @@ impl KeyApi {
             }
         });
 
-        Grpc::new(SmallCodec::default())
-            .max_decoding_message_size(MAX_QUESTION_BYTES)
-            .server_streaming(service, request)
-            .await
+        let mut grpc =
+            Grpc::new(SmallCodec::default()).max_decoding_message_size(MAX_QUESTION_BYTES);
+        Box::pin(async move { grpc.server_streaming(service, request).await })
     }
 
     /// Serves streams in both directions.
-    async fn session<Q, A, S, F>(
+    fn session<Q, A, S, F>(
         self,
         request: HttpRequest,
         handler: fn(Self, Streaming<Q>) -> F,
-    ) -> HttpResponse
+    ) -> Reply
     where
         Q: Message + Incoming + Default + 'static,
         A: Message + 'static,
         S: Stream<Item = Result<A, Status>> + Send + Unpin + 'static,
-        F: Future<Output = Result<S, Status>>,
+        F: Future<Output = Result<S, Status>> + Send + 'static,
     {
         let service = service_fn(move |request: Request<Streaming<Q>>| {
             let api = self.clone();
@@ -208,10 +205,9 @@ impl KeyApi {
                 .map_ok(Response::new)
         });
 
-        Grpc::new(SmallCodec::default())
-            .max_decoding_message_size(MAX_QUESTION_BYTES)
-            .streaming(service, request)
-            .await
+        let mut grpc =
+            Grpc::new(SmallCodec::default()).max_decoding_message_size(MAX_QUESTION_BYTES);
+        Box::pin(async move { grpc.streaming(service, request).await })
     }
 
     /// Takes the current state. A message may have waited until after a revocation.
