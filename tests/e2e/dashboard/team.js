@@ -14,6 +14,7 @@ function brokenWords() {
   const broken = [];
   const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {
+    if (!texts.currentNode.parentElement.checkVisibility()) continue;
     for (const { 0: word, index } of texts.currentNode.data.matchAll(/\w+/g)) {
       const range = new Range();
       range.setStart(texts.currentNode, index);
@@ -58,6 +59,7 @@ withPage(async (page, step) => {
   await step("each deployment has its subject, author, result and build log", async () => {
     await shows(page, "#history li", /failed.*Try a new compiler.*Ada/);
     await shows(page, "#history li", /running.*Add internationalization to the checkout.*Grace/);
+    await page.click("#history summary");
     await checkAccessibility(page);
     for (const width of [320, 700, 1400]) {
       await page.setViewportSize({ width, height: 900 });

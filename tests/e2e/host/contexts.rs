@@ -30,8 +30,12 @@ fn no_verb_acts_on_this_host_if_another_is_named() {
     let mut verbs = all_verbs(&host);
     assert!(verbs.len() > 180, "{verbs:?}");
     verbs.retain(|verb| !WITHOUT_HOST.iter().any(|prefix| verb.starts_with(prefix)));
+    // With -p these need no argument, so their usage shows none as required.
+    verbs.retain(|verb| verb != "logs" && verb != "container logs");
     let mut lines: Vec<String> = verbs.iter().map(|verb| line_for(&host, verb)).collect();
     let variants = [
+        "logs x",
+        "container logs x",
         "why x",
         "inspect --type volume x",
         "inspect --type network x",

@@ -202,7 +202,7 @@ fn version_and_help_need_no_root_nor_state() {
         .ok()
         .has(env!("CARGO_PKG_VERSION"));
     host.minictl("version --format json").ok().json();
-    host.minictl(["--help"]).ok().has("minictl run");
+    host.minictl(["--help"]).ok().has("minictl help all");
     for verb in [
         "run", "ps", "logs", "exec", "stop", "kill", "rm", "wait", "inspect", "pull", "images",
         "rmi",

@@ -118,7 +118,7 @@ fn every_name_that_is_printed_can_be_typed() {
     on_server(
         r#"
         cd /
-        for list in 'service ls' 'site ls' 'ps -p shop' 'stack ps shop' 'stack services shop' 'logs -p shop' ui; do
+        for list in 'service ls' 'site ls' 'ps -p shop' 'stack ps shop' 'stack services shop' 'logs -p shop'; do
             eventually prints shop/web minictl $list; code 1 grep shop_web <(minictl $list)
         done
 

@@ -235,7 +235,7 @@ fn a_crash_loop_is_slowed_down_and_reported() {
     let starts = stack.log_count("up bad");
     assert!(starts <= 9, "{starts} starts");
     let tasks = stack.tasks();
-    let bad = || tasks.iter().filter(|task| task["Service"] == "shop_bad");
+    let bad = || tasks.iter().filter(|task| task["Service"] == "shop/bad");
     assert!(bad().count() <= 6, "{tasks:?}");
     let ended = bad().find(|task| text(&task["CurrentState"]).starts_with("Failed"));
     let error = text(&ended.expect("one that failed")["Error"]);

@@ -31,7 +31,7 @@ fn a_plan_changes_nothing_and_a_second_deployment_has_nothing_to_do() {
     let planned = stack.plan(&first).code(2);
     for line in [
         "+ create service shop/web",
-        "+ create service shop_other",
+        "+ create service shop/other",
         "+ create network shop_default",
         "+ create config shop_word",
     ] {
@@ -103,7 +103,7 @@ fn a_stack_can_be_rolled_back_to_any_deployment() {
     roll_back(&["--dry-run"])
         .code(2)
         .has("~ update service shop/web")
-        .has("- remove service shop_other");
+        .has("- remove service shop/other");
     assert_eq!(numbers(), ["3", "2", "1"]);
 
     roll_back(&[]).ok().has("deployment 4");

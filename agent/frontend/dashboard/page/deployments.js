@@ -48,7 +48,7 @@ function entry(deployment, rollBack) {
 
   const onToggle = ({ target }) => (target.open ? opened.add(number) : opened.delete(number));
   const lines = details.map((line) => el("li", {}, el("samp", {}, line)));
-  const changeList = el("details", { ontoggle: onToggle }, el("summary", {}, "Changes"), el("ul", {}, ...lines));
+  const changeList = el("details", { ontoggle: onToggle }, el("summary", {}, "Changes"), el("ul", { tabindex: 0 }, ...lines));
   changeList.open = opened.has(number);
 
   return el(`li.${phase}`, {},

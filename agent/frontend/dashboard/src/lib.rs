@@ -21,6 +21,7 @@
 //! Plots and requests are not on the board. Each session asks the nodes for the part of their
 //! history that its viewer looks at.
 
+mod access;
 mod actions;
 mod board;
 mod details;
@@ -48,6 +49,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use spec::Timestamp;
 use tokio::io::unix::AsyncFd;
 
+pub use access::Access;
 pub use actions::{Action, AvailableAction, Plan, shell_arguments};
 pub use api::overview::{Phase, Subject};
 pub use board::Objects;
@@ -62,7 +64,7 @@ pub use recorded::{
     Chart, Load, Period, Plot, RequestFilter, RequestTables, ServiceUsage, SiteRow, SiteStatus,
     Trends,
 };
-pub use session::{Access, Session};
+pub use session::Session;
 #[cfg(any(test, feature = "fuzz"))]
 pub use shell::fuzz_terminal;
 pub use text::printable;

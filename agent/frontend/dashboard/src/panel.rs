@@ -5,9 +5,9 @@ use api::v1::{DeploymentSummary, Details, Fact, HealthResult, Link};
 use serde::Serialize;
 use spec::units::binary;
 
+use crate::access::Access;
 use crate::actions::{self, AvailableAction};
 use crate::board::Objects;
-use crate::session::Access;
 use crate::text::make_printable;
 
 /// Everything about one subject, except its logs and its history.

@@ -22,7 +22,7 @@ pub(crate) fn step(args: &PortForwardArgs, invocation: &Invocation) -> Outcome {
     if args.internal_step == Some(ForwardStep::Check) {
         return match replica {
             Replica::Container(..) => Ok(0),
-            Replica::Task(stack, _) => check_access(stack.client()),
+            Replica::Task(stack, task) => check_access(stack.client(), task),
         };
     }
 
@@ -39,11 +39,16 @@ pub(crate) fn step(args: &PortForwardArgs, invocation: &Invocation) -> Outcome {
     }
 }
 
-/// Fails if this client may not reach into tasks. The request is empty, so the service sees no
-/// connection, and any other error says nothing about a real request.
-fn check_access(client: &Client) -> Outcome {
+/// Fails if this client may not reach into a task. The request names no port, so the service sees
+/// no connection, and any other error says nothing about a real request.
+fn check_access(client: &Client, task: String) -> Outcome {
+    let request = ExecInput {
+        access: Some(TaskAccess { task, what: None }),
+        ..ExecInput::default()
+    };
+
     client.run(async {
-        let nothing = tokio_stream::once(ExecInput::default());
+        let nothing = tokio_stream::once(request);
         match client.connection().access_task(nothing).await {
             Err(status) if status.code() == tonic::Code::PermissionDenied => {
                 Err(client.error(&status).into())

@@ -205,7 +205,7 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
         for problem in problems {
             let line = Line::coloured(format!("✕ {}", problem.text), Color::DarkRed);
             // A problem that is cut off loses its advice, so that only happens when there are many.
-            if lines.len() <= limit + MAX_PROBLEM_LINES {
+            if lines.len() <= limit.saturating_add(MAX_PROBLEM_LINES) {
                 lines.extend(line.wrapped(width).into_iter().take(MAX_PROBLEM_LINES));
             } else {
                 lines.push(line);

@@ -31,9 +31,9 @@ use tokio_rustls::TlsAcceptor;
 
 pub use tokens::TokenKey;
 
+use crate::access::Access;
 use crate::feed::Dashboard;
 use crate::lock;
-use crate::session::Access;
 
 /// Why the dashboard can't be served.
 #[derive(Debug, thiserror::Error)]

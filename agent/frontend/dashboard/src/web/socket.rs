@@ -14,9 +14,10 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig
 
 use super::keys;
 use super::tokens::TokenKey;
+use crate::access::Access;
 use crate::feed::Dashboard;
 use crate::now;
-use crate::session::{Access, Session};
+use crate::session::Session;
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 

@@ -68,7 +68,7 @@ fn site(mut spec: ServiceSpec) -> ServiceSpec {
 fn shop(version: u32) -> StackSpec {
     let service = |name: &str, replicas| {
         let spec = replicated(
-            &format!("shop_{name}"),
+            &format!("shop/{name}"),
             &format!("{name}:{version}"),
             replicas,
         );
@@ -240,7 +240,7 @@ fn bad_versions() -> [(&'static str, Behaviour, &'static [&'static str]); 6] {
 /// Version 2, which also adds a service and changes a label.
 fn grown_shop() -> StackSpec {
     let mut spec = shop(2);
-    spec.services.push(replicated("shop_cache", "cache:1", 1));
+    spec.services.push(replicated("shop/cache", "cache:1", 1));
     edit(&mut spec, "shop/db", |mut db| {
         db.labels.insert("tier".to_owned(), "data".to_owned());
         db
@@ -502,7 +502,7 @@ fn a_renamed_service_gets_the_site_only_when_it_has_answered() {
             web
         });
         edit(&mut renamed, "shop/worker", |worker| ServiceSpec {
-            name: "shop_jobs".to_owned(),
+            name: "shop/jobs".to_owned(),
             ..worker
         });
         world.deploy(&renamed).unwrap();
