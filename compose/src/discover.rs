@@ -1,6 +1,5 @@
 //! Finds the compose files if the command line names none, as Docker Compose does.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
@@ -9,7 +8,7 @@ use crate::error::{Error, Fault};
 use crate::file_system::PathKind;
 use crate::location::{Notes, base, clean};
 use crate::project;
-use crate::request::{Request, Source, is_url};
+use crate::request::{Request, Source, Stored, is_url};
 
 /// The names of the main compose file. In each directory, the first one that exists is used.
 const MAIN_FILES: [&str; 4] = [
@@ -62,10 +61,7 @@ pub fn discover(mut request: Request) -> Result<Request, Error> {
 ///
 /// # Errors
 /// An env file can't be read.
-pub fn with_stored(
-    mut request: Request,
-    stored: BTreeMap<String, String>,
-) -> Result<Request, Error> {
+pub fn with_stored(mut request: Request, stored: Stored) -> Result<Request, Error> {
     if stored == request.stored {
         return Ok(request);
     }
@@ -74,7 +70,7 @@ pub fn with_stored(
     for name in std::mem::take(&mut request.from_env_files) {
         request.env.remove(&name);
     }
-    for (name, value) in &stored {
+    for (name, value) in &stored.values {
         if !request.env.contains_key(name) {
             request.env.insert(name.clone(), value.clone());
             request.from_env_files.insert(name.clone());

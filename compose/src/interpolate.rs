@@ -1,5 +1,6 @@
 //! Variables put into a document.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use crate::environment::Environment;
@@ -19,6 +20,7 @@ pub(crate) fn interpolate(
         environment,
         notes,
         path: String::new(),
+        keys: Vec::new(),
         warned: BTreeSet::new(),
     };
     let Value::Map(map) = &mut document.value else {
@@ -28,6 +30,7 @@ pub(crate) fn interpolate(
         let is_wanted = !notes.unresolved.variables || key.text == "name";
         if is_wanted && !key.text.starts_with("x-") && key.text != "version" {
             interpolator.path.clone_from(&key.text);
+            interpolator.keys = vec![key.text.clone()];
             interpolator.node(node)?;
         }
     }
@@ -38,6 +41,8 @@ struct Interpolator<'a> {
     environment: &'a Environment,
     notes: &'a Notes,
     path: String,
+    /// The keys of the mappings in `path`.
+    keys: Vec<String>,
     /// Variables with a warning already.
     warned: BTreeSet<String>,
 }
@@ -59,7 +64,9 @@ impl Interpolator<'_> {
                 for (key, value) in &mut map.0 {
                     self.path.push('.');
                     self.path.push_str(&key.text);
+                    self.keys.push(key.text.clone());
                     self.node(value)?;
+                    self.keys.pop();
                     self.path.truncate(length);
                 }
             }
@@ -72,7 +79,13 @@ impl Interpolator<'_> {
             return Ok(());
         }
         let path = Path::of(&self.path);
-        let mut filled = substitute(&scalar.text, &|name| self.environment.get(name));
+        let unaccepted = Cell::new(None);
+        let mut filled = substitute(&scalar.text, &|name| {
+            let value = self.environment.get(name)?;
+            let source = self.notes.stored.unaccepted_source(name, &value);
+            unaccepted.set(unaccepted.get().or(source));
+            Some(value)
+        });
         if let Some(stand_in) = self.notes.stand_in
             && !filled.as_ref().is_ok_and(|filled| filled.unset.is_empty())
         {
@@ -82,6 +95,15 @@ impl Interpolator<'_> {
 
         let filled = filled
             .map_err(|error| Fault::new(self.locate(at, &error.fragment), &path, error.message))?;
+        if let Some(name) = unaccepted.get()
+            && chooses_local_input(&self.keys, &filled.text)
+        {
+            let why = format!(
+                "a deploy key has set {name}, which here chooses what is read from this machine; an administrator checks it with `minictl compose config`, and then runs `minictl env --accept`"
+            );
+            return Err(Fault::new(at, &path, why));
+        }
+
         for (name, written) in filled.unset {
             self.notes.unset(at, &name);
             if !self.warned.insert(name.clone()) {
@@ -122,5 +144,30 @@ impl Interpolator<'_> {
             },
             None => at,
         }
+    }
+}
+
+/// Whether the `text` below these `keys` names a file or a variable of the caller.
+fn chooses_local_input(keys: &[String], text: &str) -> bool {
+    let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
+    match keys[..] {
+        ["include", ..] | ["secrets" | "configs", _, "file" | "environment"] => true,
+        ["services" | "jobs", _, ref below @ ..] => match below {
+            // An item of a list without a value is taken from the caller's environment.
+            [.., "environment"] | ["build", "args"] => !text.contains('='),
+            ["build", "args" | "labels" | "tags" | "target", ..] => false,
+            [key, ..] => matches!(
+                *key,
+                "build"
+                    | "develop"
+                    | "env_file"
+                    | "extends"
+                    | "label_file"
+                    | "use_api_socket"
+                    | "volumes"
+            ),
+            [] => false,
+        },
+        _ => false,
     }
 }

@@ -70,7 +70,7 @@ pub use host::{
     Build, BuildSecret, HostOptions, Network, Project, Service, Volume, WatchAction, WatchRule,
     built_image,
 };
-pub use request::{Dialect, Request, Source, Unresolved};
+pub use request::{Dialect, Request, Source, Stored, Unresolved};
 pub use template::Variable;
 
 use error::{Fault, Result as Outcome};

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use crate::environment::Environment;
 use crate::error::{Fault, Result};
 use crate::file_system::FileSystem;
-use crate::request::{Dialect, Request, Source, Unresolved};
+use crate::request::{Dialect, Request, Source, Stored, Unresolved};
 
 /// Identifies one of the files that were read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +87,7 @@ pub(crate) struct Notes {
     /// See `Request::stand_in`.
     pub(crate) stand_in: Option<&'static str>,
     /// See `Request::stored`.
-    pub(crate) stored: BTreeMap<String, String>,
+    pub(crate) stored: Stored,
     /// The path of the `.env` to which those belong.
     pub(crate) dot_env: PathBuf,
     /// If only some services are asked for: those, and all that they depend on.
@@ -118,6 +118,12 @@ impl Notes {
 
     /// Creates the notes for files that are to run in a cluster, or whose use doesn't matter.
     pub(crate) fn new(request: &Request) -> Notes {
+        let mut stored = request.stored.clone();
+        if request.only_printed || request.only_outline {
+            // Nothing that such a load reads reaches a server.
+            stored.unaccepted.clear();
+        }
+
         Notes {
             dialect: request.dialect,
             underscores: request.underscores,
@@ -125,7 +131,7 @@ impl Notes {
             requires_variables: request.is_unattended && !request.only_printed,
             in_checkout: request.is_unattended.then(|| request.directory.clone()),
             stand_in: request.stand_in,
-            stored: request.stored.clone(),
+            stored,
             dot_env: base(request, &request.directory).join(".env"),
             file_system: request.file_system.clone(),
             ..Notes::default()

@@ -20,7 +20,7 @@ pub struct Request {
     /// The names in `env` whose values are from `env_files` or are `stored`, and not the caller's.
     pub from_env_files: BTreeSet<String>,
     /// The variables that a server holds: see [`with_stored`](crate::with_stored).
-    pub stored: BTreeMap<String, String>,
+    pub stored: Stored,
     /// A value for each variable that needs one and has none, for a load that only finds out which
     /// files or names there are, while the server that has the variables can't be asked.
     pub stand_in: Option<&'static str>,
@@ -52,6 +52,29 @@ pub struct Request {
     pub unresolved: Unresolved,
     /// Where all files are read from.
     pub file_system: FileSystem,
+}
+
+/// The variables that a server holds for an application.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stored {
+    /// Their values by name.
+    pub values: BTreeMap<String, String>,
+    /// The names of those that another deploy key has set. They must not choose what is read from
+    /// the caller's machine, because that key could then get any file of the caller.
+    pub unaccepted: BTreeSet<String>,
+}
+
+impl Stored {
+    /// Returns the unaccepted variable from which a variable has its `value`: itself, or a path
+    /// that an env file has put into it.
+    pub(crate) fn unaccepted_source(&self, name: &str, value: &str) -> Option<&str> {
+        let is_source = |other: &&String| match self.values.get(*other) {
+            Some(stored) if *other == name => stored == value,
+            Some(stored) => stored.contains('/') && value.contains(stored),
+            None => false,
+        };
+        self.unaccepted.iter().find(is_source).map(String::as_str)
+    }
 }
 
 /// The tool whose defaults apply where Docker Compose and Swarm read a file differently.

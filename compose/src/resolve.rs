@@ -209,7 +209,7 @@ fn variables_of(
     let resolved = FilePath::new(&resolved);
 
     let is_dot_env = resolved == notes.dot_env;
-    let server_has_it = is_dot_env && (!notes.stored.is_empty() || notes.stand_in.is_some());
+    let server_has_it = is_dot_env && (!notes.stored.values.is_empty() || notes.stand_in.is_some());
     let file = match notes.file_system.read_plain(resolved) {
         Ok(file) => file,
         Err(error) if (server_has_it || !required) && error.kind() == ErrorKind::NotFound => {
@@ -229,7 +229,7 @@ fn variables_of(
     })?;
 
     if is_dot_env {
-        read.extend(notes.stored.clone());
+        read.extend(notes.stored.values.clone());
     }
     Ok(())
 }

@@ -17,7 +17,14 @@ const FORMER_NAMES: &[(&str, &str)] = &[
     ("stack history", "deployments"),
     ("stack plan", "stack up --dry-run"),
     ("stack rollback", "rollback"),
-    ("follow logs", "deployments --log"),
+    ("follow logs", "deployments --log -p"),
+];
+
+/// Docker's commands that have no `-p`, each with the one that does the same for an application.
+const FOR_APPLICATIONS: &[(&str, &str)] = &[
+    ("events", "compose events"),
+    ("service logs", "logs"),
+    ("service ls", "stack services"),
 ];
 
 /// The names that the help gives to an argument that is an application.
@@ -61,6 +68,18 @@ fn move_application(option: &str, words: &mut Vec<OsString>, tree: &Command) -> 
     let pair: Vec<OsString> = others.drain(at..at + 2).collect();
 
     let path = commands(&others, tree);
+    let names: Vec<&str> = path.iter().map(|(_, command)| command.get_name()).collect();
+    if let Some((_, other)) = FOR_APPLICATIONS
+        .iter()
+        .find(|(known, _)| *known == names.join(" "))
+    {
+        let (first, last) = (path.first()?.0, path.last()?.0);
+        let replacement = other.split(' ').map(OsString::from).chain(pair);
+        others.splice(first..=last, replacement);
+        *words = others;
+        return Some(());
+    }
+
     let takes_option = |command: &Command| {
         let mut options = command.get_arguments();
         options.any(|known| known.get_id() == "project_name")
@@ -113,6 +132,7 @@ mod tests {
             ("-H prod -p shop compose ps", "-H prod compose -p shop ps"),
             ("stack ps -p shop -q", "stack ps -q shop"),
             ("stack up -p shop", "stack up shop"),
+            ("service ls -q -p shop", "stack services -q shop"),
             ("follow now --project-name shop", "follow now shop"),
         ] {
             assert_eq!(parsed(line), Some(parsed(same_as).unwrap()), "{line}");
@@ -133,7 +153,7 @@ mod tests {
             ("compose -p shop rollback --to 3", "rollback -p shop --to 3"),
             ("stack history shop", "deployments shop"),
             ("stack plan -c a.yaml", "stack up --dry-run -c a.yaml"),
-            ("follow logs shop", "deployments --log shop"),
+            ("follow logs shop", "deployments -p shop --log"),
         ] {
             assert_eq!(parsed(line), Some(parsed(same_as).unwrap()), "{line}");
         }

@@ -100,7 +100,7 @@ fn a_reconnected_node_resolves_names_correctly_at_once() {
     let address = || {
         let format = "{{range .Addresses}}{{.Address}}{{end}}";
         let told = cluster
-            .on("node1", ["task", "inspect", "-f", format, "db.1"])
+            .on("node1", ["inspect", "--type", "task", "-f", format, "db.1"])
             .ok();
         told.text().split('/').next().unwrap_or_default().to_owned()
     };

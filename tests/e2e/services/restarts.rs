@@ -86,7 +86,7 @@ fn an_unhealthy_task_is_replaced() {
     let first = first.expect("the first slot runs").id;
     let inspect = |format: &str| {
         cluster
-            .on("node1", ["task", "inspect", "-f", format, &first])
+            .on("node1", ["inspect", "--type", "task", "-f", format, &first])
             .ok()
             .text()
     };

@@ -15,6 +15,7 @@ services:
     <<: *base
     command: [sh, -c, 'echo started; echo ${PAGE:-first} >/tmp/index.html; exec httpd -f -h /tmp -r ${TOKEN:-none}']
     environment: {TOKEN: '${TOKEN:-none}'}
+        env_file: ${ENV_FILE:-.env}
     labels: {token: '${TOKEN:-none}'}
     privileged: ${PRIVILEGED:-false}
     x-https: {host: '$COMPOSE_PROJECT_NAME.localhost', port: 80}
@@ -78,7 +79,7 @@ fn whoever_may_deploy_an_application_may_operate_it() {
         code 1 dev exec bank/web true
 
         # What the administrator has deployed with more rights is not the key's to use.
-        PRIVILEGED=true minictl up -d
+        minictl env --accept; PRIVILEGED=true minictl up -d
         for words in 'exec web true' 'restart web' 'scale web=3' 'env PAGE=third'; do
             refuses option=privileged dev $words
         done
@@ -87,7 +88,13 @@ fn whoever_may_deploy_an_application_may_operate_it() {
         # Nor can a variable of the key make the administrator give them.
         dev env --no-deploy PRIVILEGED=true
         refuses 'env -p shop --accept' minictl up -d
-        minictl env -p shop --accept; minictl up -d"#,
+        minictl env -p shop --accept; minictl up -d
+
+        # Nor can it make the administrator send a file.
+        minictl env PRIVILEGED=false; echo PASSWORD=root >../private.env
+        dev env --no-deploy ENV_FILE=../private.env
+        refuses 'a deploy key has set ENV_FILE' minictl up -d
+        minictl compose ps; minictl env --unset ENV_FILE"#,
     );
 }
 
@@ -122,13 +129,15 @@ fn every_name_that_is_printed_can_be_typed() {
             eventually prints shop/web minictl $list; code 1 grep shop_web <(minictl $list)
         done
 
-        replica=$(minictl ps -p shop --format '{{.Name}}')
+        replica=$(minictl ps -p shop | awk 'NR == 2 {print $1}')
         for name in shop/web $replica shop_web shop-web-1 '-p shop web'; do
             prints started minictl logs $name
             prints first minictl exec $name cat /tmp/index.html
             prints httpd minictl top $name
-            minictl why $name; minictl restart $name
+            minictl why $name
         done
+        minictl restart shop_web; minictl scale shop_web=1; prints started minictl logs -p shop shop-web-1
+        prints shop/web dev service ls -p shop; prints 'applications of this key' dev doctor
 
         # A refusal speaks of commands, not of the methods behind them.
         for words in 'node ls' 'secret ls' 'key create x -p shop' 'down -p shop' 'service rm shop/web'; do

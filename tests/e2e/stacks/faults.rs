@@ -198,7 +198,9 @@ fn services_that_never_become_healthy_fail_with_a_reason() {
     );
     let ids = "stack ps -q --no-trunc --filter name=shop_bad shop";
     let ids = stack.on("node1", ids).ok().lines();
-    let inspected = stack.on("node1", ["task", "inspect", &ids[0]]).ok();
+    let inspected = stack
+        .on("node1", ["inspect", "--type", "task", &ids[0]])
+        .ok();
     assert!(
         inspected
             .stdout

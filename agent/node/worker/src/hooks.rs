@@ -46,12 +46,10 @@ pub(crate) async fn run(
     kind: &str,
     hooks: &[Hook],
 ) -> Result<(), Failure> {
-    for hook in hooks {
+    for (number, hook) in (1..).zip(hooks) {
         let result = run_one(executor, container, hook).await;
-        result.map_err(|why| {
-            let command = spec::shell_words::join(&hook.command);
-            Failure::Invalid(format!("its {kind} hook `{command}` {why}"))
-        })?;
+        // The command may contain a password, and read-only keys see this error.
+        result.map_err(|why| Failure::Invalid(format!("its {kind} hook number {number} {why}")))?;
     }
     Ok(())
 }

@@ -60,7 +60,9 @@ pub(crate) fn perform(mut command: ContainerCommand, invocation: &Invocation) ->
     require_containers(&command, &names, &source, invocation)?;
 
     let mut command = for_services(command, &names, invocation)?;
-    operands::shorten(&mut command, &mut Some(application))?;
+    operands::shorten(&mut command, &mut Some(application), |name, known| {
+        qualified(name, known, invocation)
+    })?;
     run_verb(command, &source, invocation)
 }
 
@@ -83,7 +85,7 @@ fn services_of(
     let mut names = Names::new();
     let mut short = Vec::new();
     for name in typed.iter().copied() {
-        match qualified(name, application.is_some(), invocation)? {
+        match qualified(name, application.as_deref(), invocation)? {
             Some(operand) => {
                 operands::require_same(&mut application, &operand)?;
                 names.insert(name.to_owned(), operand);
@@ -107,19 +109,35 @@ fn services_of(
 
     for name in short {
         let full = model::full_name(&application, name);
-        names.extend(Operand::parse(&full).map(|operand| (name.to_owned(), operand)));
+        names.extend(qualified(&full, None, invocation)?.map(|operand| (name.to_owned(), operand)));
     }
     Ok(Some(Services { application, names }))
 }
 
-/// Reads a name that includes its application. After `-p`, other spellings are names in the files.
+/// Reads a name that includes its application. `application` is that of `-p`.
 pub(super) fn qualified(
     name: &str,
-    has_application: bool,
+    application: Option<&str>,
     invocation: &Invocation,
 ) -> Result<Option<Operand>, Failure> {
-    if name.contains('/') || has_application {
-        return Ok(Operand::parse(name));
+    if name.contains('/') {
+        // Only the managers can tell a replica from a service with a dot in its name.
+        let known = if name.contains('.') {
+            Operand::look_up(name, invocation)?
+        } else {
+            None
+        };
+        return Ok(known.or_else(|| Operand::parse(name)));
+    }
+    if let Some(application) = application {
+        if name == application || !model::is_named_after(name, application) {
+            return Ok(None);
+        }
+        // A name in the files goes before another spelling.
+        return match Operand::look_up(&model::full_name(application, name), invocation)? {
+            Some(operand) => Ok(Some(operand)),
+            None => Operand::look_up(name, invocation),
+        };
     }
 
     let is_service_here = || {
@@ -173,6 +191,14 @@ pub(crate) fn subject(
     let Some(name) = name else {
         return args.project_name.clone();
     };
+    if let Some(application) = &args.project_name
+        && !name.contains('/')
+        && let Ok(Some(operand)) =
+            Operand::look_up(&model::full_name(application, &name), invocation)
+    {
+        return Some(operand.to_string());
+    }
+
     // A host name is the same with and without `-p`.
     let is_complete = name.contains('/')
         || name

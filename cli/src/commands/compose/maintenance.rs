@@ -70,7 +70,7 @@ fn check(application: &str, named: &[String], served: &[Served]) -> Result<(), F
         served.iter().any(|service| service.name == name)
     };
     let subject = match named.iter().find(|name| !is_served(name)) {
-        Some(name) => format!("service {name}"),
+        Some(name) => format!("service {}", model::full_name(application, name)),
         None if served.is_empty() => application.to_owned(),
         None => return Ok(()),
     };

@@ -112,7 +112,19 @@ pub(crate) fn stack_here(invocation: &Invocation) -> Result<Option<String>, Fail
 }
 
 pub(crate) fn perform(mut args: ComposeArgs, invocation: &Invocation) -> Outcome {
-    operands::shorten(&mut args.command, &mut args.project.project_name)?;
+    let has_files = !args.project.files.is_empty();
+    operands::shorten(
+        &mut args.command,
+        &mut args.project.project_name,
+        |name, known| {
+            // The services of files that were named go before Swarm's spellings.
+            if has_files && !name.contains('/') {
+                Ok(None)
+            } else {
+                by_name::qualified(name, known, invocation)
+            }
+        },
+    )?;
     let project = &ProjectSource::new(args.project, &invocation.caller);
     if project.args.dry_run && !args.command.has_dry_run() {
         return Err(Failure::new(

@@ -35,30 +35,45 @@ impl Operand {
         })
     }
 
-    /// Asks the managers about a name in Swarm's or Compose's spelling, such as `shop_web`,
-    /// `shop_web.2` or `shop-web-2`. Returns `None` if there are none, or if they don't know it.
+    /// Asks the managers what a name stands for: a service in any spelling, or else a task or its
+    /// container. Returns `None` if there are no managers, or if they don't know it.
     pub(super) fn look_up(name: &str, invocation: &Invocation) -> Result<Option<Operand>, Failure> {
-        if !name.contains(['_', '-']) {
-            return Ok(None);
-        }
-
         let request = GetServiceRequest {
             service: name.to_owned(),
         };
         let reply = invocation.ask_manager(|client| client.get_service(request));
         if let Some(reply) = optional(reply, invocation)? {
             let service = reply.service.and_then(|view| view.service);
-            return Ok(service.and_then(|service| Operand::parse(&service.spec.name)));
+            return Ok(service.and_then(|service| Operand::of(&service.spec.name, None)));
         }
 
         let request = GetTaskRequest {
             task: name.to_owned(),
         };
         let reply = invocation.ask_manager(|client| client.get_task(request));
-        let task = optional(reply, invocation)?;
-        let task =
-            task.filter(|task| task.container_name == name || swarm_name(&task.name) == name);
-        Ok(task.and_then(|task| Operand::parse(&task.name)))
+        let Some(view) = optional(reply, invocation)?.filter(|view| {
+            view.container_name == name || swarm_name(&view.name) == swarm_name(name)
+        }) else {
+            return Ok(None);
+        };
+
+        match view.task.map_or(0, |task| task.slot) {
+            0 => Err(Failure::new(format!(
+                "{name} is a task of a global service; name the service, {}, or use `minictl service logs {task}` and `minictl service exec {task}`",
+                view.service_name,
+                task = view.name
+            ))),
+            slot => Ok(Operand::of(&view.service_name, Some(slot))),
+        }
+    }
+
+    fn of(full_name: &str, index: Option<u64>) -> Option<Operand> {
+        let (application, service) = full_name.split_once('/')?;
+        Some(Operand {
+            application: application.to_owned(),
+            service: service.to_owned(),
+            index,
+        })
     }
 
     /// Returns the name of its service in the cluster.
@@ -85,20 +100,32 @@ fn optional<T>(
     }
 }
 
-/// Replaces names such as `shop/web` by `web`, and notes `shop` in `application`.
+/// Replaces names such as `shop/web` by `web`, and notes `shop` in `application`. `read` gets a
+/// name and the application that is known so far.
 pub(super) fn shorten(
     command: &mut ComposeCommand,
     application: &mut Option<String>,
+    read: impl Fn(&str, Option<&str>) -> Result<Option<Operand>, Failure>,
 ) -> Result<(), Failure> {
+    // These only list, so they can show all replicas for the name of one.
+    let only_lists = matches!(
+        command,
+        ComposeCommand::Ps(_)
+            | ComposeCommand::Top(_)
+            | ComposeCommand::Stats(_)
+            | ComposeCommand::Events(_)
+    );
+
     let (names, mut index) = operands_of(command);
     for name in names {
-        let Some(operand) = Operand::parse(name) else {
+        let Some(operand) = read(name, application.as_deref())? else {
             continue;
         };
         require_same(application, &operand)?;
 
         match (operand.index, &mut index) {
             (None, _) => {}
+            (Some(_), None) if only_lists => {}
             (Some(number), Some(index)) if index.is_none_or(|known| known == number) => {
                 **index = Some(number);
             }

@@ -34,9 +34,12 @@ pub(super) fn find(args: &ReplicaArgs, invocation: &Invocation) -> Result<Replic
     let mut names = [name.clone()];
     let source = source_of(&args.application, &mut names, invocation)?;
     let [name] = &names;
-    let index = args
-        .index
-        .or(qualified(&args.name, false, invocation)?.and_then(|one| one.index));
+    let index = args.index.or(qualified(
+        &args.name,
+        args.application.project_name.as_deref(),
+        invocation,
+    )?
+    .and_then(|one| one.index));
 
     match application::find(&source, IfMissing::FindsNothing, invocation)? {
         Application::Stack(stack) => {
@@ -61,7 +64,7 @@ pub(super) fn source_of(
     let caller = &invocation.caller;
     let mut named = args.project_name.clone();
     for name in &mut *services {
-        if let Some(operand) = qualified(name, args.project_name.is_some(), invocation)? {
+        if let Some(operand) = qualified(name, args.project_name.as_deref(), invocation)? {
             require_same(&mut named, &operand)?;
             *name = operand.service;
         }

@@ -1,7 +1,6 @@
 //! The options that choose a project, and opening it.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 
 use compose::{Project, Request};
 use console::{print_stderr, warn};
@@ -50,7 +49,7 @@ impl ProjectSource {
     }
 
     /// Returns the same project, with the variables that its server holds.
-    pub(super) fn with_stored(&self, stored: BTreeMap<String, String>) -> Result<Self, Failure> {
+    pub(super) fn with_stored(&self, stored: compose::Stored) -> Result<Self, Failure> {
         let request = compose::with_stored(self.found()?.clone(), stored);
         Ok(ProjectSource {
             args: self.args.clone(),

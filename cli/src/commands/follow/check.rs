@@ -22,7 +22,7 @@ pub(crate) fn check(address: &str, invocation: &Invocation) -> Outcome {
     let names = LazyCell::new(|| names_in_use(store.client()));
     let is_taken = |name: &str| {
         let is_free = names.as_ref().is_ok_and(|names| !names.contains(name))
-            && stored_variables(store.client(), name).is_ok_and(|all| all.is_empty());
+            && stored_variables(store.client(), name).is_ok_and(|all| all.values.is_empty());
         !is_free
     };
 

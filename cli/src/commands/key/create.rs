@@ -41,9 +41,9 @@ pub(crate) struct Args {
     /// Allow only commands that change nothing, and show no variables, plans or build logs
     #[arg(long, conflicts_with_all = ["allow", "quota"])]
     read_only: bool,
-    /// Allow more: option=shell (exec, debug, cp), option=tunnel (port-forward), option=run
-    /// (compose run), or something outside the application, such as host=NAME, port=8080 or
-    /// bind=PATH
+    /// Allow more: option=shell (exec, debug, cp, and all of option=run), option=tunnel
+    /// (port-forward), option=run (compose run with any command), or something outside the
+    /// application, such as host=NAME, port=8080 or bind=PATH
     #[arg(long, value_name = "KIND=VALUE")]
     allow: Vec<String>,
     /// Change a quota: services, tasks, networks, ports, volumes, files, memory or cpus

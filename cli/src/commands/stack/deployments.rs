@@ -81,12 +81,7 @@ pub(crate) struct Args {
     name: NameArgs,
     /// Print the end of the build log of this commit or deployment (default: the newest), and
     /// follow it while it runs
-    #[arg(
-        long,
-        value_name = "COMMIT|NUMBER",
-        require_equals = true,
-        conflicts_with = "format"
-    )]
+    #[arg(long, value_name = "COMMIT|NUMBER", conflicts_with = "format")]
     log: Option<Option<String>>,
     /// Format the output: table, json, or a template such as '{{.Deployment}}'
     #[arg(long, value_name = "FORMAT")]

@@ -60,7 +60,7 @@ pub(crate) fn roll_back(args: &Args, invocation: &Invocation) -> Outcome {
     if client.find_stack(&stack)?.is_none() {
         return Err(name::not_a_stack(&stack));
     }
-    if !stored_variables(&client, &stack)?.is_empty() {
+    if !stored_variables(&client, &stack)?.values.is_empty() {
         print_stderr(
             "The variables of `minictl env` are not rolled back: the next deployment has their stored values again.\n",
         );

@@ -1,6 +1,6 @@
 //! Options that choose the compose files, and loading them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use api::v1::{
     PrepareReleaseRequest,
 };
 use client::Client;
-use compose::Request;
+use compose::{Request, Stored};
 use console::{print_stderr, warn};
 use model::image::CLUSTER_PREFIX;
 use model::{ServiceSpec, StackSpec};
@@ -154,25 +154,30 @@ impl FileArgs {
 /// Returns the variables that the cluster holds for a stack. A host without a cluster has none.
 ///
 /// A key that may not see them may neither deploy nor plan, so it goes on without them.
-pub(crate) fn stored_variables(
-    client: &Client,
-    stack: &str,
-) -> Result<BTreeMap<String, String>, Failure> {
+pub(crate) fn stored_variables(client: &Client, stack: &str) -> Result<Stored, Failure> {
     let request = GetVariablesRequest {
         stack: stack.to_owned(),
     };
     let error = match client.get_variables(request) {
-        Ok(variables) => return Ok(variables.values.into_iter().collect()),
+        Ok(variables) => return Ok(stored(variables)),
         Err(error) => error,
     };
 
     if error.is(Code::PermissionDenied) {
-        return Ok(BTreeMap::new());
+        return Ok(Stored::default());
     }
     if error.is(Code::FailedPrecondition) && client.host_once()?.state() == State::Inactive {
-        return Ok(BTreeMap::new());
+        return Ok(Stored::default());
     }
     Err(error.into())
+}
+
+/// Converts the variables of a reply.
+pub(crate) fn stored(variables: api::v1::Variables) -> Stored {
+    Stored {
+        values: variables.values.into_iter().collect(),
+        unaccepted: variables.unaccepted.into_iter().collect(),
+    }
 }
 
 /// Loads a stack from its files and prints warnings.

@@ -31,7 +31,9 @@ pub(crate) fn doctor(args: &DoctorArgs, invocation: &Invocation) -> Outcome {
             subject => print(&format!("note: {subject}: {notice}\n"))?,
         }
     }
-    if problems.is_empty() {
+    if problems.is_empty() && has_key(invocation) {
+        print("No problems found. Checked: the applications of this key\n")?;
+    } else if problems.is_empty() {
         let host = if invocation.is_local() {
             "this host"
         } else {
@@ -45,7 +47,16 @@ pub(crate) fn doctor(args: &DoctorArgs, invocation: &Invocation) -> Outcome {
     Ok(code)
 }
 
+fn has_key(invocation: &Invocation) -> bool {
+    matches!(invocation.endpoint(), client::Endpoint::Key(_))
+}
+
 fn gather(invocation: &Invocation) -> Result<(Vec<Problem>, Daemon), Failure> {
+    if has_key(invocation) {
+        let list = problems::of_cluster(&invocation.client()?, false)?;
+        return Ok((list, Daemon::Manager));
+    }
+
     let (mut list, daemon) = if invocation.is_local() {
         let host = problems::of_host(invocation)?;
         (host.problems, host.daemon)

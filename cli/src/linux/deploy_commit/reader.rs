@@ -29,7 +29,11 @@ pub(crate) fn read() -> Outcome {
 
     let request = compose::Request {
         dialect: compose::Dialect::Compose,
-        stored: job.variables.clone(),
+        // The sandbox has no files but those of the commit, so any variable may choose one.
+        stored: compose::Stored {
+            values: job.variables.clone(),
+            ..compose::Stored::default()
+        },
         ..find_files(&job, &caller)?
     };
     let loaded = compose::load(&request).map_err(|error| explain(&error, &job, &tree))?;

@@ -27,7 +27,10 @@ pub use branches::{
     is_queued, newest_match, next_branch_check, note_attempt, note_references, plan_retry,
     skip_head,
 };
-pub use problems::{author_problem, base_image_notice, branch_problems, left_over, tag_problems};
+pub use problems::{
+    author_problem, base_image_notice, branch_problems, left_over, replace_build_error,
+    tag_problems,
+};
 
 /// The reason that the history shows for the deployment of a tag's newer image.
 pub const AUTOMATIC_UPDATE: &str = "automatic update";

@@ -14,6 +14,24 @@ const TOLERATED_CHECKS: u32 = 10;
 /// After this time, a registry that can't be asked is a problem.
 const TOLERATED_REGISTRY_OUTAGE: Duration = Duration::from_hours(1);
 
+/// Stands before the error in the problem of a commit.
+const HAS_FAILED: &str = " has failed: ";
+
+/// Replaces the error in the problem of a commit, which may quote a variable, and removes the
+/// advice to read its log. Other problems stay as they are.
+pub fn replace_build_error(problem: &mut Problem, replacement: &str) {
+    if let Some((commit, _)) = problem.cause.split_once(HAS_FAILED)
+        && commit.starts_with("commit ")
+    {
+        let cause = format!("{commit}{HAS_FAILED}{replacement}");
+        *problem = Problem {
+            cause,
+            advice: None,
+            ..problem.clone()
+        };
+    }
+}
+
 /// Returns the problems of the follower of an application. `subject` is its cluster.
 pub fn branch_problems(
     name: &str,
@@ -32,10 +50,7 @@ pub fn branch_problems(
     if let Some(attempt) = &follower.attempt
         && let Some(error) = &attempt.error
     {
-        let cause = format!(
-            "commit {:.7} of {name} has failed: {error}",
-            attempt.version
-        );
+        let cause = format!("commit {:.7} of {name}{HAS_FAILED}{error}", attempt.version);
         let advice = Advice::text(match attempt.retry_at {
             Some(time) => format!(
                 "see its log with `minictl deployments -p {name} --log`; it is tried again at {time:.0}, or with `minictl follow now {name}`"

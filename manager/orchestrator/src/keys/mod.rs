@@ -75,7 +75,9 @@ pub enum KeyError {
     #[error("`{0}` is not a valid allowance: use KIND=VALUE, where KIND is one of {kinds}", kinds = KINDS.join(", "))]
     Allowance(String),
     /// The cluster has no record of the key.
-    #[error("this deploy key was revoked; create another one with `minictl key create`")]
+    #[error(
+        "this deploy key was revoked; an administrator can create another one with `minictl key create`"
+    )]
     Revoked,
     /// The key with this name has expired.
     #[error("deploy key `{0}` has expired; create another one with `minictl key create`")]

@@ -157,7 +157,7 @@ pub fn check_inputs(view: &View, key: &DeployKey, stack: &str) -> Result<(), Key
     refuse(missing)
 }
 
-/// Returns the rights that an administrator's deployment adds to its stack, and that a `key` lacks.
+/// Returns the rights that a deployment adds to its stack, and that a `key` lacks.
 /// If that key has set a variable, it may have caused them.
 pub fn gained_rights(view: &View, key: Option<&DeployKey>, spec: &StackSpec) -> Vec<String> {
     let running = needs::of(view, &running_spec(view, &spec.name), &[]);

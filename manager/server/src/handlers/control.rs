@@ -460,7 +460,7 @@ impl Service for Control {
     }
 
     async fn get_variables(&self, request: Request<GetVariablesRequest>) -> Answer<Variables> {
-        reply(variables::get(&self.0, &request).await)
+        reply(variables::get(&self.0, &request, None).await)
     }
 
     async fn set_variables(

@@ -16,7 +16,7 @@ use crate::clock::now;
 use crate::manager::Manager;
 
 /// The actor of a deployment that a new commit has caused.
-const PUSH: &str = "git push";
+pub(super) const PUSH: &str = "git push";
 
 pub(super) async fn list(manager: &Manager, stack: &str) -> Result<ListDeploymentsReply, Status> {
     let view = manager.read().await?;

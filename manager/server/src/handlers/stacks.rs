@@ -55,10 +55,11 @@ pub(crate) async fn deploy(
         stack::name_secrets(view, &mut spec);
         stack::keep_existing(view, &mut spec);
         keys::check_spec(view, key_id, &spec)?;
-        match key {
-            Some(key) => set_author(key, &mut spec),
-            None if request.plan => {}
-            None => super::variables::check_accepted(view, &spec)?,
+        if !request.plan {
+            super::variables::check_accepted(view, &spec)?;
+        }
+        if let Some(key) = key {
+            set_author(key, &mut spec);
         }
         Ok(with_auth(view, spec))
     };

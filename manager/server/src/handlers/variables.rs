@@ -18,15 +18,22 @@ use crate::manager::Manager;
 /// The most variables that the event of a change names.
 const MAX_NAMED: usize = 5;
 
+/// Returns the variables. `key` is the deploy key that asks, if one does.
 pub(super) async fn get(
     manager: &Manager,
     request: &Request<GetVariablesRequest>,
+    key: Option<&DeployKey>,
 ) -> Result<Variables, Status> {
     let view = manager.read().await?;
-    let values = stored(&view, &request.get_ref().stack)?
-        .into_iter()
-        .collect();
-    Ok(Variables { values })
+    let stack = &request.get_ref().stack;
+
+    let secret = view.secrets().named(&variables_secret(stack));
+    let labels = secret.iter().flat_map(|secret| &secret.spec.labels);
+    let of_others = labels.filter(|(_, setter)| key.is_none_or(|key| key.name != **setter));
+    Ok(Variables {
+        values: stored(&view, stack)?.into_iter().collect(),
+        unaccepted: of_others.map(|(name, _)| name.clone()).collect(),
+    })
 }
 
 /// Stores a change. `key` is the deploy key that asks for it, if one does.
@@ -57,8 +64,8 @@ pub(super) async fn set(
     Ok(SetVariablesReply {})
 }
 
-/// Refuses an administrator's deployment if the variable of a deploy key may have given it new
-/// rights. With `${DATA}:/data` in a file, the key would otherwise choose a path of the host.
+/// Refuses a deployment if the variable of a deploy key may give it rights which that key
+/// lacks. With `${DATA}:/data` in a file, the key would otherwise choose a path of the host.
 pub(super) fn check_accepted(view: &View, spec: &StackSpec) -> Result<(), Status> {
     let stack = &spec.name;
     let Some(secret) = view.secrets().named(&variables_secret(stack)) else {
@@ -74,7 +81,7 @@ pub(super) fn check_accepted(view: &View, spec: &StackSpec) -> Result<(), Status
         let gained = orchestrator::keys::gained_rights(view, key, spec);
         if !gained.is_empty() {
             return Err(Status::failed_precondition(format!(
-                "nothing was changed: this deployment gives {stack} rights that deploy key {name} lacks ({}), and that key has set {}\nIf you intend these rights, run `minictl env -p {stack} --accept`, and deploy again.",
+                "nothing was changed: this deployment gives {stack} rights that deploy key {name} lacks ({}), and that key has set {}\nIf an administrator intends these rights, they run `minictl env -p {stack} --accept`. Then deploy again.",
                 gained.join(", "),
                 variables.join(", ")
             )));

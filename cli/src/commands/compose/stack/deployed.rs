@@ -158,16 +158,16 @@ impl Stack {
                 && index.is_none_or(|index| replica.task.slot == index)
         });
         if replicas.is_empty() {
+            let full = &service.spec.name;
             if let Some(kind) = service.suspended().filter(|_| service.is_stopped()) {
                 return Err(Failure::new(format!(
-                    "service {name} is {kind}; start it with `minictl up -d {name}`"
+                    "service {full} is {kind}; start it with `minictl start {full}`"
                 )));
             }
             let number = index.map(|index| format!(" number {index}"));
             return Err(Failure::new(format!(
-                "service {name} has no running task{}; see `minictl why {}/{name}`",
-                number.unwrap_or_default(),
-                self.name
+                "service {full} has no running task{}; see `minictl why {full}`",
+                number.unwrap_or_default()
             )));
         }
 
@@ -211,8 +211,8 @@ impl Replica {
         self.task.is_live() && self.task.is_wanted()
     }
 
-    /// Returns the name that `compose ps` shows. A container that Compose would have made has its
-    /// name until it is replaced.
+    /// Returns the `Name` of `compose ps --format`. A container that Compose would have made has
+    /// its name until it is replaced.
     pub(super) fn name(&self) -> &str {
         if self.is_current() && !self.view.container_name.is_empty() {
             &self.view.container_name

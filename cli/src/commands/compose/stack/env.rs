@@ -15,6 +15,7 @@ use crate::arguments::compose::deployments::EnvArgs;
 use crate::commands::cluster::single;
 use crate::commands::compose::source::ProjectSource;
 use crate::commands::follow::now::{self, check_and_report};
+use crate::commands::stack::source::stored;
 use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 
@@ -25,12 +26,12 @@ pub(super) fn env(
     invocation: &Invocation,
 ) -> Outcome {
     // A read-only key must get an error here, and not an empty list.
-    let mut old = BTreeMap::new();
+    let mut old = compose::Stored::default();
     if stack.has_cluster {
         let request = GetVariablesRequest {
             stack: stack.name.clone(),
         };
-        old.extend(stack.client.get_variables(request)?.values);
+        old = stored(stack.client.get_variables(request)?);
     }
 
     if args.accept {
@@ -44,7 +45,8 @@ pub(super) fn env(
     }
     if args.variables.is_empty() && args.from.is_empty() && args.unset.is_empty() {
         print(
-            &old.keys()
+            &old.values
+                .keys()
                 .map(|name| format!("{name}\n"))
                 .collect::<String>(),
         )?;
@@ -52,15 +54,20 @@ pub(super) fn env(
     }
 
     let name = &stack.name;
-    if let Some(unknown) = args.unset.iter().find(|unset| !old.contains_key(*unset)) {
+    if let Some(unknown) = args
+        .unset
+        .iter()
+        .find(|unset| !old.values.contains_key(*unset))
+    {
         return Err(Failure::new(format!(
             "{name} has no variable {unknown}; see `minictl env -p {name}`"
         )));
     }
     let set = new_values(args, source)?;
     let mut new = old;
-    new.retain(|name, _| !args.unset.contains(name));
-    new.extend(set.clone());
+    new.values.retain(|name, _| !args.unset.contains(name));
+    new.values.extend(set.clone());
+    new.unaccepted.retain(|name| !set.contains_key(name));
 
     let store = Store::new(single::ensure(invocation)?);
     let follower = store.load()?.followers.remove(name);

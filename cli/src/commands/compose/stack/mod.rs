@@ -25,8 +25,6 @@ mod up;
 pub(super) mod volumes;
 mod wait;
 
-use std::collections::BTreeMap;
-
 use super::source::ProjectSource;
 use crate::arguments::compose::ComposeCommand;
 use crate::commands::stack::source::stored_variables;
@@ -46,7 +44,7 @@ pub(super) fn perform(
     let stored = if stack.has_cluster {
         stored_variables(&stack.client, &stack.name)?
     } else {
-        BTreeMap::new()
+        compose::Stored::default()
     };
     let source = &source.with_stored(stored)?;
 

@@ -21,7 +21,7 @@ use crate::output::short_id;
 
 const COLUMNS: Columns = Columns {
     all: ps::COLUMNS.all,
-    shown: &["Name", "Image", "Service", "Node", "Status", "Ports"],
+    shown: &["Name", "Image", "Node", "Status", "Ports"],
 };
 
 pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> Outcome {
@@ -64,9 +64,9 @@ pub(super) fn list(mut args: PsArgs, stack: &Stack, source: &ProjectSource) -> O
     } else {
         let rows = replicas.iter().map(|replica| {
             let mut row = row(stack, replica, no_trunc);
-            // Scripts for Compose expect the name in the file from `--format`.
+            // Scripts for Compose expect the name of the container from `--format`.
             if format.is_none() {
-                row["Service"] = model::full_name(&stack.name, &replica.service).into();
+                row["Name"] = replica.view.name.as_str().into();
             }
             row
         });

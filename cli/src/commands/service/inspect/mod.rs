@@ -69,13 +69,14 @@ pub(crate) fn object_of(client: &Client, name: &str) -> Result<Value, Failure> {
 
 /// The objects that services refer to.
 pub(crate) fn names(client: &Client) -> Names {
-    or_warn(
-        "the details of networks, secrets and configs",
-        list_names(client),
-    )
+    match list_names(client) {
+        // A deploy key lists none of them, and sees their names in its services.
+        Err(error) if error.is(tonic::Code::PermissionDenied) => Names::default(),
+        result => or_warn("the details of networks, secrets and configs", result),
+    }
 }
 
-fn list_names(client: &Client) -> Result<Names, Failure> {
+fn list_names(client: &Client) -> Result<Names, client::Error> {
     let networks = client.list_networks(ListNetworksRequest {})?;
     let secrets = client.list_secrets(ListSecretsRequest {});
     let configs = client.list_configs(ListConfigsRequest {});

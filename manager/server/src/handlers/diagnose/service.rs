@@ -29,11 +29,11 @@ pub(super) fn check(
 
     if let Some(kind) = service.suspended() {
         let command = match kind {
-            SuspensionKind::Paused => "minictl compose unpause",
-            SuspensionKind::Removed => "minictl up -d",
-            SuspensionKind::Stopped | SuspensionKind::Created => "minictl compose start",
+            SuspensionKind::Paused => format!("`minictl unpause {name}`"),
+            SuspensionKind::Removed => "`minictl up -d` in its folder".to_owned(),
+            SuspensionKind::Stopped | SuspensionKind::Created => format!("`minictl start {name}`"),
         };
-        let cause = format!("it is {kind}; `{command}` in its folder lets it run");
+        let cause = format!("it is {kind}; {command} lets it run");
         problems.push(entry(Kind::Stopped, &cause));
         return problems;
     }
@@ -41,7 +41,7 @@ pub(super) fn check(
         && let Some(owner) = status::stopped_owner(view, service)
     {
         let cause = format!(
-            "it is stopped with {}; `minictl compose start` in its folder lets both run",
+            "it is stopped with {0}; `minictl start {0} {name}` lets both run",
             owner.spec.name
         );
         problems.push(entry(Kind::Stopped, &cause));

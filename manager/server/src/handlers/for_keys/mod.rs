@@ -18,6 +18,7 @@ use api::cost::Incoming;
 use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt, TryFutureExt};
 use model::{DeployKey, Service, Task};
+use orchestrator::following::builds;
 use orchestrator::keys::{self, Intent};
 use prost::Message;
 use store::View;
@@ -60,7 +61,7 @@ pub(crate) async fn answer(
 ) -> Result<HttpResponse, Status> {
     let view = manager.replica().view();
     let key = valid(&view, key_id)?.clone();
-    let actor = format!("key {}", key.name);
+    let actor = actor_of(&view, &key);
 
     let api = KeyApi {
         manager: manager.clone(),
@@ -69,6 +70,19 @@ pub(crate) async fn answer(
         budget,
     };
     actor::scope(actor, Box::pin(api.route(request))).await
+}
+
+/// Returns who the history names for a key's changes. That of a follower acts for the person who
+/// has asked for the commit, or for the push.
+fn actor_of(view: &View, key: &DeployKey) -> String {
+    if !key.is_of_follower() {
+        return format!("key {}", key.name);
+    }
+
+    let builds = key.stacks.iter().flat_map(|stack| builds::of(view, stack));
+    let newest = builds.max_by_key(|build| build.meta.created_at);
+    let asked_by = newest.and_then(|build| build.actor.as_deref());
+    asked_by.unwrap_or(super::history::PUSH).to_owned()
 }
 
 #[derive(Clone)]

@@ -149,7 +149,7 @@ impl KeyApi {
         request: Request<GetVariablesRequest>,
     ) -> Result<Variables, Status> {
         self.check(&request.get_ref().stack, Intent::Change)?;
-        variables::get(&self.manager, &request).await
+        variables::get(&self.manager, &request, Some(&self.key)).await
     }
 
     pub(super) async fn set_variables(

@@ -137,20 +137,10 @@ impl KeyApi {
 
     /// Keeps the problems of the key's services, and those of nodes from which they suffer.
     pub(super) fn own_problems(&self, mut problems: Vec<Problem>) -> ProblemList {
-        let followers = self
-            .view
-            .following()
-            .into_iter()
-            .flat_map(|all| all.followers.values());
-        let build_errors: Vec<&str> = followers
-            .filter_map(|follower| follower.attempt.as_ref()?.error.as_deref())
-            .filter(|error| self.key.read_only && !error.is_empty())
-            .collect();
-
         problems.retain_mut(|problem| {
             problem.affects.retain(|id| self.has_service(id));
-            for error in &build_errors {
-                problem.cause = problem.cause.replace(*error, redact::HIDDEN_ERROR);
+            if self.key.read_only {
+                orchestrator::following::replace_build_error(problem, redact::HIDDEN_ERROR);
             }
             match &problem.subject {
                 diagnosis::Subject::Service(service) => self.has_service(&service.id),
