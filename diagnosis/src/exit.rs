@@ -20,6 +20,6 @@ pub fn exit_meaning(code: i32) -> &'static str {
         143 => "it was ended by SIGTERM",
         159 => "SIGSYS, the seccomp profile forbids a system call",
         _ if (129..160).contains(&code) => "it was ended by a signal",
-        _ => "a code of its own; its log may say why",
+        _ => "an application error",
     }
 }

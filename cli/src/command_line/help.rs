@@ -32,7 +32,7 @@ Operate it (a service is 'web' in its folder, and 'shop/web' anywhere):
 Find problems:
   ui            Show a live dashboard, in the terminal or in a browser
   why           Explain why a site or a service is down, slow or failing
-    site ls       List sites with their requests per second, errors and latency
+  site ls       List sites with their requests per second, errors and latency
   doctor        Check the servers
 
 Administer servers:

@@ -237,7 +237,7 @@ mod tests {
         };
         assert!(selection.has("shop/web", None, at(100)));
         assert!(!selection.has("shop/web", None, at(99)));
-        assert!(!selection.has("shop/web", None, at(100)));
+        assert!(!selection.has("shop_web", None, at(100)));
         assert!(!selection.has("blog/web", None, at(100)));
     }
 }

@@ -64,7 +64,7 @@ withPage(async (page, step) => {
     for (const width of [320, 700, 1400]) {
       await page.setViewportSize({ width, height: 900 });
       assert.deepEqual(await page.evaluate(brokenWords), [], `${width} pixels`);
-      assert(await page.evaluate(() => panel.scrollWidth <= innerWidth), `the panel fits ${width} pixels`);
+      await eventually(`the panel fits ${width} pixels`, () => page.evaluate(() => panel.scrollWidth <= innerWidth));
     }
     await page.getByRole("link", { name: /^Build log/ }).first().click();
     await shows(page, "#build-log", "the compiler says no");

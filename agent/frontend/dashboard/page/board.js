@@ -301,6 +301,9 @@ function stackRow({ stack, follows, deployment }) {
   return row;
 }
 
+/** Lets a text wrap only at its spaces, and not inside a port such as `443->80/http`. */
+const unbroken = (text) => text.split(" ").flatMap((word) => [el("span.word", {}, word), " "]);
+
 function serviceRow(service) {
   const isNew = !serviceRows.has(service.id);
   const row = cached(serviceRows, service.id, () => el("li"));
@@ -310,7 +313,7 @@ function serviceRow(service) {
   const state = `${isFailing ? "✕ " : ""}${service.running}/${service.wanted} ${service.is_job ? "completed" : "running"}`;
   const usage = serviceUsage[service.id];
   const notes = [usage && `CPU ${FORMATS.share(usage.cpus)} · ${FORMATS.bytes(usage.memory_bytes)}`, service.ports].filter(Boolean).join(" · ");
-  redraw(row, [service.name, state, notes], ([name]) => [link({ service: service.id }, name), " ", el("span", {}, state), " ", notes && el("small", {}, notes)]);
+  redraw(row, [service.name, state, notes], ([name]) => [link({ service: service.id }, name), " ", el("span", {}, state), " ", notes && el("small", {}, ...unbroken(notes))]);
   return row;
 }
 

@@ -84,7 +84,7 @@ volumes:
         web.task.networks,
         [
             attached("corporate", &["web"]),
-            attached("s/front", &["web", "www"])
+            attached("s_front", &["web", "www"])
         ]
     );
     assert_eq!(
@@ -96,7 +96,7 @@ volumes:
         .iter()
         .map(|network| network.name.as_str())
         .collect();
-    assert_eq!(networks, ["s_default", "s/front"]);
+    assert_eq!(networks, ["s_default", "s_front"]);
     let mounts: Vec<(&str, usize)> = web
         .task
         .container

@@ -19,7 +19,7 @@ networks: {front: , back: {ipam: {config: [{subnet: 10.5.0.0/24}]}}, far: }
     };
     assert_eq!(aliases(0), ["s_back: cache"], "the name is another's");
     assert_eq!(aliases(1), ["s_back: db database my-db", "s_far: db my-db"]);
-    assert_eq!(aliases(2), ["s_back: web", "s/front: web"]);
+    assert_eq!(aliases(2), ["s_back: web", "s_front: web"]);
     let addresses = &stack.services[1].endpoint.addresses;
     assert_eq!(addresses["s_back"], "10.5.0.7");
     assert_eq!(warnings, [""; 0]);
