@@ -88,8 +88,8 @@ fn a_pair_with_one_network_survives_an_update_a_failed_update_a_crash_and_a_drai
         comes_back stop_and_start
         stop_the_owner() {{
             minictl compose stop vpn
-            why() {{ minictl why shop_reader || true; }}
-            eventually prints 'stopped with shop_vpn' why
+            why() {{ minictl why shop/reader || true; }}
+            eventually prints 'stopped with shop/vpn' why
             minictl up -d other; minictl compose start vpn
         }}
         comes_back stop_the_owner

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use api::v1::host_reply::State;
 use clap::builder::NonEmptyStringValueParser;
 use client::Client;
 use remote::compose_files;
@@ -47,10 +48,13 @@ pub(crate) const NO_APPLICATION: &str =
 
 /// Connects to the managers, to ask about the application with this name.
 pub(super) fn client(name: &str, invocation: &Invocation) -> Result<Client, Failure> {
-    // A host without a daemon has only projects.
-    if invocation.this_host.is_some() && invocation.is_local() && !invocation.own_socket().exists()
-    {
-        return Err(not_a_stack(name));
+    // A host without a daemon or a cluster has only projects.
+    if invocation.this_host.is_some() && invocation.is_local() {
+        let has_cluster = invocation.own_socket().exists()
+            && invocation.client()?.host_once()?.state() != State::Inactive;
+        if !has_cluster {
+            return Err(not_a_stack(name));
+        }
     }
     invocation.client()
 }

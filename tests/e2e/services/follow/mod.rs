@@ -18,7 +18,7 @@ const FUNCTIONS: &str = r#"
     page() { curl -fsS -H 'Host: shop.test' http://127.0.0.1:8080/; }
     status() { minictl follow ls --format '{{.Status}}'; }
     problems() { minictl doctor || true; }
-    deployments() { minictl deployments --format '{{.Commit}}' | wc -l; }
+    deployments() { minictl deployments --format '{{.Deployment}}' | grep -c '[0-9]'; }
     has_services() { [ "$(minictl compose -p $1 ps -a --services | sort | xargs)" = "$2" ]; }
     IDLE="x-idle: &idle {image: '$IMAGE', init: true, command: sleep 9999, deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}}"
 

@@ -33,7 +33,7 @@ impl Minictl<'_> {
             Kind::Config,
         ] {
             for row in self.rows::<ObjectRow>(&[&kind.to_string(), "ls"])? {
-                let object = kind.named(&swarm_name(&row.name));
+                let object = kind.named(swarm_name(&row.name));
                 objects.insert(object, row.label(LABEL).map(str::to_owned));
             }
         }

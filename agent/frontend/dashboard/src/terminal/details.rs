@@ -126,7 +126,7 @@ fn deployment(summary: &DeploymentSummary, width: usize, now: Timestamp) -> Colu
         "{} {} ({})",
         summary.commit, summary.subject, summary.author
     );
-    let commit = Some(commit.as_str()).filter(|_| !summary.subject.is_empty());
+    let commit = (!summary.subject.is_empty()).then_some(commit.as_str());
     let error = Some(summary.error.as_str()).filter(|error| !error.is_empty());
     let changes = summary.details.iter().map(String::as_str);
     let texts = commit

@@ -75,7 +75,7 @@ fn target(view: &View, request: &LogsRequest) -> Result<LogTarget, Status> {
         request.stack.as_str(),
     ) {
         (service, "", "") if !service.is_empty() => Ok(LogTarget::Service(
-            find::find_service(&view, service)?.id.clone(),
+            find::find_service(view, service)?.id.clone(),
         )),
         ("", task, "") if !task.is_empty() => {
             Ok(LogTarget::Task(find::find(view.tasks(), task)?.id.clone()))
