@@ -212,7 +212,7 @@ volumes: {{data: {{x-backup: {{BACKUP, without: [/cache]}}}}, cache: , kept: {{x
         .on("node1", "service exec s/db touch /d/rows/1 /cache/1")
         .ok();
     servers
-        .on("node1", "service exec s_mixed touch /kept/1 /lost/1")
+        .on("node1", "service exec s/mixed touch /kept/1 /lost/1")
         .ok();
     servers
         .on("node1", "cluster backup --now")
@@ -245,8 +245,8 @@ volumes: {{data: {{x-backup: {{BACKUP, without: [/cache]}}}}, cache: , kept: {{x
         .refused(
             1,
             &[
-                "s_mixed.1 waits, because s_lost has no backups",
-                "service s_mixed:",
+                "s/mixed.1 waits, because s_lost has no backups",
+                "service s/mixed:",
             ],
         );
     servers
@@ -258,10 +258,10 @@ volumes: {{data: {{x-backup: {{BACKUP, without: [/cache]}}}}, cache: , kept: {{x
         .ok()
         .prints("");
     servers
-        .on("node2", "service move --without-data s_mixed.1 node2")
+        .on("node2", "service move --without-data s/mixed.1 node2")
         .ok();
     servers
-        .on("node2", "service exec s_mixed find /kept /lost -type f")
+        .on("node2", "service exec s/mixed find /kept /lost -type f")
         .ok()
         .prints("/kept/1");
 
