@@ -155,7 +155,7 @@ fn an_image_that_was_pushed_to_the_cluster_needs_no_registry() {
     for version in ["three", "four"] {
         host.write_file("site/version", version);
         stack("plan").code(2);
-        stack("up -q").ok().has("cluster.local/site-web:latest@");
+        stack("up -q").refused(0, &["cluster.local/site-web:latest@"]);
         assert_eq!(version_on("node4"), version);
     }
     stack("up -q").ok().has("nothing to change");
