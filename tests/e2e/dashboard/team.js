@@ -59,6 +59,7 @@ withPage(async (page, step) => {
   await step("each deployment has its subject, author, result and build log", async () => {
     await shows(page, "#history li", /failed.*Try a new compiler.*Ada/);
     await shows(page, "#history li", /running.*Add internationalization to the checkout.*Grace/);
+    await shows(page, "#requests", "Refresh");
     await page.click("#history summary");
     await checkAccessibility(page);
     for (const width of [320, 700, 1400]) {

@@ -15,7 +15,7 @@ services:
     <<: *base
     command: [sh, -c, 'echo started; echo ${PAGE:-first} >/tmp/index.html; exec httpd -f -h /tmp -r ${TOKEN:-none}']
     environment: {TOKEN: '${TOKEN:-none}'}
-        env_file: ${ENV_FILE:-.env}
+    env_file: ${ENV_FILE:-.env}
     labels: {token: '${TOKEN:-none}'}
     privileged: ${PRIVILEGED:-false}
     x-https: {host: '$COMPOSE_PROJECT_NAME.localhost', port: 80}

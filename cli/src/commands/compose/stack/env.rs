@@ -68,6 +68,7 @@ pub(super) fn env(
     new.values.retain(|name, _| !args.unset.contains(name));
     new.values.extend(set.clone());
     new.unaccepted.retain(|name| !set.contains_key(name));
+    let source = &source.with_stored(new)?;
 
     let store = Store::new(single::ensure(invocation)?);
     let follower = store.load()?.followers.remove(name);
@@ -99,8 +100,7 @@ pub(super) fn env(
         }
         Release::Files => {
             print_stderr(&format!("The variables of {name} are stored.\n"));
-            let source = source.with_stored(new)?;
-            super::up::up_with_defaults(stack, &source, invocation)
+            super::up::up_with_defaults(stack, source, invocation)
         }
     }
 }

@@ -30,7 +30,7 @@ fn deployed() -> World {
 }
 
 fn service(name: &str, image: &str) -> ServiceSpec {
-    let mut spec = probed(replicated(&format!("shop_{name}"), image, 1));
+    let mut spec = probed(replicated(&format!("shop/{name}"), image, 1));
     spec.update = Some(UpdateConfig {
         failure_action: FailureAction::Rollback.into(),
         ..UpdateConfig::one_by_one()
@@ -201,5 +201,5 @@ fn the_last_good_deployment_outlives_any_number_of_bad_ones() {
     assert_eq!(outcome(&world, 30), Succeeded);
     assert_eq!(image(&world, "shop/api"), "api:2");
     assert_eq!(image(&world, "shop/web"), "web:2");
-    assert!(world.view().services().named("shop_extra").is_none());
+    assert!(world.view().services().named("shop/extra").is_none());
 }

@@ -54,10 +54,10 @@ fn a_volume_goes_from_one_service_to_the_next_without_an_overlap() {
     assert!(
         refusal
             .to_string()
-            .contains("service s/db of stack s writes to it"),
+            .contains("service s_db of stack s writes to it"),
         "{refusal}"
     );
-    deploy_apart(&mut world, &file(&["renamed+"], true), "s/db", "s_renamed");
+    deploy_apart(&mut world, &file(&["renamed+"], true), "s_db", "s_renamed");
     deploy_apart(
         &mut world,
         &file(&["renamed", "next+"], false),
@@ -80,7 +80,7 @@ fn a_rename_is_rolled_back_as_often_as_it_is_deployed() {
         world.run_for(LONG);
         world.roll_back_stack("s", None).unwrap();
         world.run_for(LONG);
-        assert!(world.status("s/db").converged);
+        assert!(world.status("s_db").converged);
         assert!(world.view().services().named("s_renamed").is_none());
     }
 }
