@@ -94,7 +94,7 @@ class Group {
   /** Returns the name, the node and the image of each member that should run. */
   async members() {
     const { output } = succeeded(await this.mini("stack ps pg -f desired-state=running --format '{{.Name}} {{.Node}} {{.Image}}'"));
-    const tasks = output.matchAll(/^pg_(?<prefix>db|etcd|sentinel)\.?(?<number>\d)\S* (?<node>\S*) (?<image>\S+)$/gm);
+    const tasks = output.matchAll(/^pg\/(?<prefix>db|etcd|sentinel)\.?(?<number>\d)\S* (?<node>\S*) (?<image>\S+)$/gm);
     return tasks.map(({ groups: task }) => ({ ...task, name: `${task.prefix}${task.number}` })).toArray();
   }
 
