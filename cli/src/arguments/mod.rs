@@ -26,7 +26,7 @@ use std::num::{IntErrorKind, ParseIntError};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use console::{print_error, print_stderr};
 
-use crate::command_line::{CommandLine, help};
+use crate::command_line::CommandLine;
 use crate::failure::{Failure, print};
 
 /// Reads a command line. As in Docker, a switch may have a value: `--init=true`, `-d=false`.
@@ -88,7 +88,7 @@ pub(crate) fn refuse<'a>(error: &clap::Error, tree: impl FnOnce() -> &'a clap::C
         .map(|word| word.to_string_lossy().into_owned())
         .collect();
     if typed == ["help", "all"] {
-        return print(&help::all()).map_or_else(Failure::report, |()| 0);
+        return print(&CommandLine::full_help()).map_or_else(Failure::report, |()| 0);
     }
 
     let (command, path) = command_of(tree(), error, &typed);
@@ -304,7 +304,7 @@ mod tests {
             assert!(!help.contains(missing), "{line}:\n{help}");
         }
         let all = "--data-root <DIR>";
-        assert!(help::all().contains(all));
+        assert!(CommandLine::full_help().contains(all));
         check("minictl rm --help", "see minictl help all\n\nExample", all);
         check("minictl cluster --help", "see minictl help all\n", all);
         check("minictl help network create", "--subnet", all);

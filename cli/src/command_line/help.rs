@@ -1,9 +1,5 @@
 //! The texts of `minictl --help` and `minictl help all`.
 
-use clap::CommandFactory;
-
-use super::CommandLine;
-
 /// The first help, which fits a screen: the commands that the operator of an application needs.
 pub(super) const FIRST: &str = "\
 Run compose files in production, on one Linux server or a few
@@ -49,7 +45,8 @@ Run 'minictl COMMAND --help' for a command's options, and 'minictl help all'
 for all commands and the global options.
 ";
 
-const ALL: &str = "\
+/// The template of the help with all commands.
+pub(super) const ALL: &str = "\
 Usage: minictl [OPTIONS] COMMAND
 
 Applications:
@@ -86,9 +83,3 @@ Others:
 Options:
 {options}
 ";
-
-/// Returns the help with all commands and the global options.
-pub(crate) fn all() -> String {
-    let mut command = CommandLine::command().help_template(ALL);
-    command.render_help().to_string()
-}

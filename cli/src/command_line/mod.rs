@@ -1,6 +1,6 @@
 //! The tree of verbs: all that can be typed.
 
-pub(crate) mod help;
+mod help;
 #[cfg(test)]
 mod run_options_tests;
 pub(crate) mod verb;
@@ -67,6 +67,12 @@ pub(crate) struct CommandLine {
 }
 
 impl CommandLine {
+    /// Returns the help with all commands and the global options.
+    pub(crate) fn full_help() -> String {
+        let mut command = Self::command().help_template(help::ALL);
+        command.render_help().to_string()
+    }
+
     /// Parses the words, and notes the name of the command.
     pub(crate) fn read(words: &[OsString]) -> Result<Self, clap::Error> {
         let mut matches = Self::command().try_get_matches_from(words)?;

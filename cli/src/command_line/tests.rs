@@ -14,7 +14,7 @@ fn the_tree_is_sound() {
 
 #[test]
 fn every_verb_stands_in_the_help() {
-    let help = help::all();
+    let help = CommandLine::full_help();
     for verb in CommandLine::tree()
         .get_subcommands()
         .filter(|verb| !verb.is_hide_set())
