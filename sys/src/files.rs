@@ -115,6 +115,21 @@ impl Drop for Draft {
     }
 }
 
+/// Deletes the drafts that killed writers have left in a directory. A directory needs this if its
+/// files have names that are not used again.
+pub fn remove_abandoned_drafts(directory: &Path) -> io::Result<()> {
+    for name in names(directory)?.iter().filter(|name| is_draft(name)) {
+        // Its writer is alive, or has just published it.
+        let _ = remove_abandoned(&directory.join(name));
+    }
+    Ok(())
+}
+
+fn is_draft(name: &str) -> bool {
+    let without_number = name.trim_end_matches(|character: char| character.is_ascii_digit());
+    name.starts_with('.') && without_number.ends_with(".draft") && without_number != name
+}
+
 /// Deletes a draft. Fails if its writer is alive.
 fn remove_abandoned(path: &Path) -> io::Result<()> {
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
@@ -298,6 +313,20 @@ mod tests {
         assert_eq!(names(directory.path()).unwrap(), [".key.draft0", "key"]);
         alive.publish(Durable::No).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "alive");
+    }
+
+    #[test]
+    fn only_the_drafts_of_killed_writers_are_swept() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
+        let _alive = Draft::new(&path("alive")).unwrap();
+        for name in [".killed.draft0", ".notes.draft", "notes.draft1"] {
+            fs::write(path(name), "").unwrap();
+        }
+
+        remove_abandoned_drafts(directory.path()).unwrap();
+        let left = names(directory.path()).unwrap();
+        assert_eq!(left, [".alive.draft0", ".notes.draft", "notes.draft1"]);
     }
 
     #[test]

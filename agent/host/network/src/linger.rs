@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use sys::files;
 use sys::lock::{Lock, is_held};
 
 use crate::error::{Error, Result};
@@ -131,8 +132,8 @@ impl Networks {
         self.sweep()
     }
 
-    /// Removes lingering endpoints whose namespaces are no longer kept. Costs one directory read if
-    /// there are none.
+    /// Removes lingering endpoints whose namespaces are no longer kept. Only reads some directories
+    /// if there are none.
     pub fn tidy(&self) -> Result<()> {
         if let Some(rootless) = &self.rootless {
             return rootless.inside(Networks::tidy);
@@ -141,6 +142,11 @@ impl Networks {
         for path in entries(&self.state.linger_dir())? {
             remove_if_free(&path)?;
         }
+        for directory in [self.state.lingering_dir(), self.state.endpoints_dir()] {
+            files::remove_abandoned_drafts(&directory)
+                .map_err(Error::system("list", directory.display()))?;
+        }
+
         let over = |lingering: &Lingering| !self.state.is_kept(&lingering.endpoint);
         if self.state.lingering()?.iter().any(over) && self.end_lingering(over)? {
             self.sweep()?;
