@@ -94,6 +94,10 @@ pub struct Deployment {
     /// The IDs of the services that it has added. Their logs stay readable if it is undone.
     #[prost(string, repeated, tag = "35")]
     pub added_service_ids: Vec<String>,
+    /// The full names of the services that had containers after it, but were not started. A
+    /// rollback to it doesn't start them either.
+    #[prost(string, repeated, tag = "36")]
+    pub not_started: Vec<String>,
 }
 
 /// The result of a deployment.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{
     Config, DataWarnings, Deployment, DeploymentOutcome, Network, PortSpec, Release,
-    ReleaseSnapshot, Secret, Service, ServiceSpec, Stack, StackSpec, StartMode, UpdateOrder,
+    ReleaseSnapshot, Secret, Service, ServiceSpec, Stack, StackSpec, UpdateOrder,
 };
 use spec::Timestamp;
 use store::{Change, Transaction, View};
@@ -36,6 +36,8 @@ pub(super) enum Origin<'a> {
         later: BTreeSet<String>,
         /// The number of that deployment.
         number: u64,
+        /// The services that it had only created.
+        not_started: &'a [String],
         /// The snapshots that become their volumes again, each with a text for people.
         restores: Vec<(ReleaseSnapshot, String)>,
     },
@@ -390,6 +392,7 @@ impl Draft<'_, '_> {
             generations: std::mem::take(&mut self.generations),
             release: Some(release),
             added_service_ids,
+            not_started: lifecycle::not_started(&after(self.view, &self.changes), &stack.id),
             ..Deployment::default()
         };
         if let Origin::Kept {
@@ -514,10 +517,7 @@ fn deploy_service(
         specified.skip_canaries();
     }
     specified.set_stop_timeout(stack.stop_timeout_ms);
-    let start = match origin {
-        Origin::Asked | Origin::Adopted(_) => stack.start(),
-        Origin::Updated | Origin::Kept { .. } => StartMode::Changed,
-    };
+    let start = lifecycle::start_mode(origin, stack, requested, known.map(Arc::as_ref));
     lifecycle::start_on_deployment(
         &mut specified,
         known.map(|known| &**known),

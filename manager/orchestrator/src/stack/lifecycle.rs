@@ -1,10 +1,13 @@
 //! Stores what `compose start`, `stop` and similar verbs ask of the services of a stack.
 //! [`crate::service::reconcile`] carries that out.
 
-use model::{Service, StartMode, Suspension, SuspensionKind, Task, TaskState};
+use model::{
+    Service, ServiceSpec, StackSpec, StartMode, Suspension, SuspensionKind, Task, TaskState,
+};
 use spec::Timestamp;
 use store::{Change, View};
 
+use super::deploy::Origin;
 use crate::plan::Ids;
 use crate::service::slots::{has_ended, is_runnable};
 use crate::service::suspension::resume;
@@ -97,6 +100,39 @@ pub fn operate(
     }
     changes.extend(spare_dependents(view, &restarted_alone));
     Ok(changes)
+}
+
+/// Returns whether a deployment starts a service. Only a person starts one that was merely created,
+/// as by `compose run`, because its command may do anything.
+pub(super) fn start_mode(
+    origin: &Origin<'_>,
+    stack: &StackSpec,
+    requested: &ServiceSpec,
+    known: Option<&Service>,
+) -> StartMode {
+    let has_never_run = known.is_none_or(is_only_created);
+    match origin {
+        Origin::Asked | Origin::Adopted(_) => stack.start(),
+        Origin::Updated if has_never_run => StartMode::Nothing,
+        Origin::Kept { not_started, .. }
+            if has_never_run && not_started.contains(&requested.name) =>
+        {
+            StartMode::Nothing
+        }
+        Origin::Updated | Origin::Kept { .. } => StartMode::Changed,
+    }
+}
+
+/// Returns the full names of the services of a stack that were created, but not started.
+pub(super) fn not_started(view: &View, stack_id: &str) -> Vec<String> {
+    view.deployed_services_of(stack_id)
+        .filter(|service| is_only_created(service))
+        .map(|service| service.spec.name.clone())
+        .collect()
+}
+
+pub(super) fn is_only_created(service: &Service) -> bool {
+    service.suspended() == Some(SuspensionKind::Created)
 }
 
 /// Decides whether a service runs after a deployment. `known` is the service before that.
@@ -226,4 +262,45 @@ fn spare_dependents(view: &View, restarted: &[Service]) -> Vec<Change> {
         }
     }
     changes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::gate::test_cluster::TestCluster;
+    use crate::stack::roll_back;
+    use crate::stack::tests::{known, service, stack, succeed, up};
+
+    #[test]
+    fn a_rollback_starts_no_service_that_was_only_created() {
+        for is_removed_later in [false, true] {
+            let mut cluster = TestCluster::new();
+            let mut deploy = |services, start, prune| {
+                let mut spec = stack(services);
+                spec.prune = prune;
+                spec.set_start(start);
+                up(&mut cluster, &spec);
+                succeed(&mut cluster);
+            };
+            deploy(vec![service("web")], StartMode::Listed, false);
+            deploy(vec![service("reset")], StartMode::Nothing, false);
+            if is_removed_later {
+                deploy(vec![service("web")], StartMode::Listed, true);
+            } else {
+                let mut changed = service("reset");
+                changed.task.container.image = "reset:2".into();
+                deploy(vec![changed], StartMode::Nothing, false);
+            }
+            let reset = cluster.state.services().named("shop_reset").unwrap();
+            cluster.reconcile(&reset.id.clone());
+
+            let shop = known(&cluster);
+            let back = cluster.ask(|state, now, ids| roll_back(state, &shop, Some(2), now, ids));
+            cluster.apply(back.unwrap().changes);
+
+            let reset = cluster.state.services().named("shop_reset").unwrap();
+            assert_eq!(reset.spec.task.container.image, "reset:1");
+            assert_eq!(not_started(&cluster.state, &shop.id), ["shop_reset"]);
+        }
+    }
 }

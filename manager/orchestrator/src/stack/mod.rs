@@ -263,6 +263,7 @@ fn plan_rollback(
     let origin = deploy::Origin::Kept {
         number: target.number,
         later,
+        not_started: &target.not_started,
         restores,
     };
     for service in &mut spec.services {

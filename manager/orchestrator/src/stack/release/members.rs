@@ -15,6 +15,7 @@ use store::View;
 use crate::gate::condition::runs_to_completion;
 use crate::release::{current_run, is_awaited};
 use crate::service::{self, Coexistence, slots};
+use crate::stack::lifecycle::is_only_created;
 use crate::stack::{RunningJob, StackError};
 
 /// How long the tasks of a first deployment have to run, unless the files say otherwise. Nothing
@@ -255,6 +256,8 @@ fn member(request: &Request<'_>, retired: &[String], service: &Service) -> Optio
         _ if service.removing => interrupted.map(|_| MemberRole::Displaced)?,
         None if is_gone => MemberRole::Displaced,
         Some(_) if is_gone => MemberRole::Removed,
+        // It starts no task, so there is nothing to wait for or to judge.
+        _ if is_only_created(service) && member.old_revision != member.new_revision => return None,
         None => MemberRole::Added,
         Some(before) if member.old_revision == member.new_revision => {
             (!service::has_same_settings(before, &service.spec)).then_some(MemberRole::Adjusted)?
