@@ -158,7 +158,7 @@ pub(crate) fn has_done(view: &View, service: &Service, task: &Task) -> bool {
 
 /// Whether a service has only done its work when its tasks have ended: it is a job, or another
 /// service waits for its completion.
-pub(crate) fn runs_to_completion(view: &View, service: &Service) -> bool {
+pub fn runs_to_completion(view: &View, service: &Service) -> bool {
     let can_complete = service.spec.task.restart.condition() != RestartCondition::Any;
     let mut dependencies = view
         .services()

@@ -24,7 +24,7 @@ pub(crate) mod test_cluster;
 #[cfg(test)]
 mod tests;
 
-pub use condition::required;
+pub use condition::{required, runs_to_completion};
 
 /// The default time that a service waits.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_mins(5);

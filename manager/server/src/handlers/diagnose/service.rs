@@ -8,7 +8,7 @@ use model::reason::{ReasonKind, sentences};
 use model::{Cause, Health, Rollout, RolloutState, Service, SuspensionKind, Task, TaskState};
 use orchestrator::rollout::SLOW_AFTER;
 use orchestrator::status::{self, ServiceStatus};
-use orchestrator::{data, stack};
+use orchestrator::{data, gate, stack};
 use spec::Timestamp;
 use store::View;
 
@@ -80,6 +80,11 @@ pub(super) fn check(
             Kind::Starting,
             &format!("is not ready yet: {reasons}"),
         ));
+    } else if has_exited(view, service, status) {
+        let cause = format!(
+            "it has exited with code 0, and its restart policy doesn't start it again; `minictl start {name}` lets it run"
+        );
+        problems.push(entry(Kind::Stopped, &cause));
     } else if let Some(cause) = orchestrator::service::lack_of_redundancy(view, service) {
         let advice = "make room on another node, or give the service a constraint for this one";
         problems.push(entry(Kind::Redundancy, &cause).with_advice(Advice::text(advice)));
@@ -97,6 +102,12 @@ pub(super) fn check(
     }
     problems.extend(kept_image(view, service));
     problems
+}
+
+/// Whether all tasks of a service have ended well, although nothing waits for that. A database does
+/// so when it is told to shut down.
+fn has_exited(view: &View, service: &Service, status: &ServiceStatus) -> bool {
+    status.running == 0 && status.completed > 0 && !gate::runs_to_completion(view, service)
 }
 
 /// Returns a problem if a service runs the image of a release that was undone otherwise.
@@ -387,6 +398,17 @@ mod tests {
             assert_eq!(kinds(&found), [Kind::Stopped]);
             assert!(found[0].to_string().contains(&format!("it is {kind}")));
         }
+    }
+
+    #[test]
+    fn a_service_that_has_exited_with_0_is_stopped() {
+        let found = diagnose(|service, task| {
+            let policy = &mut service.spec.task.restart;
+            policy.set_condition(model::RestartCondition::OnFailure);
+            task.status.set_state(TaskState::Complete);
+        });
+        assert_eq!(kinds(&found), [Kind::Stopped]);
+        assert!(found[0].cause.contains("minictl start web"));
     }
 
     #[test]
