@@ -112,6 +112,7 @@
 
 mod access;
 mod actor;
+mod audit;
 mod background;
 pub mod backup;
 mod budget;

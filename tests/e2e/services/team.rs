@@ -77,6 +77,8 @@ fn whoever_may_deploy_an_application_may_operate_it() {
         prints first dev exec web cat /tmp/index.html
         refuses option=privileged dev exec --privileged web true
         code 1 dev exec bank/web true
+        eventually prints 'exec in shop/web.1 by key senior' story
+        prints 'deploy key senior created' minictl events --since 1h --until 0s
 
         # What the administrator has deployed with more rights is not the key's to use.
         minictl env --accept; PRIVILEGED=true minictl up -d

@@ -96,6 +96,9 @@ pub(crate) fn create(args: Args, invocation: &Invocation) -> Outcome {
             missing.join(" --allow ")
         ));
     }
+    if args.read_only {
+        warn("this key reads what its applications and their health checks print, even a secret");
+    }
     print(&format!("{}\n", credential.encode()))?;
     Ok(0)
 }

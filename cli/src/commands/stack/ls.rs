@@ -60,7 +60,10 @@ pub(crate) fn list(args: &Args, invocation: &Invocation) -> Outcome {
 
 fn row(view: &StackView) -> Value {
     let stack = view.stack.clone().unwrap_or_default();
-    let updated = Timestamp::from(stack.meta.updated_at);
+    // The stack itself is also written when somebody only enters a task.
+    let services = view.services.iter().flat_map(|view| &view.service);
+    let updated = services.map(|service| service.meta.updated_at).max();
+    let updated = Timestamp::from(updated.unwrap_or(stack.meta.updated_at));
     json!({
         "Name": stack.name,
         "Services": view.services.len(),

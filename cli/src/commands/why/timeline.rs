@@ -138,6 +138,7 @@ fn command(event: &WatchEvent, applications: &BTreeSet<String>) -> Option<Entry>
             let name = service.spec.name.as_str();
             (name.split('/').next()?, name)
         }
+        Object::Stack(stack) => (stack.name.as_str(), stack.name.as_str()),
         Object::Secret(secret) => {
             let application = model::variables_owner(&secret.spec.name)?;
             (application, application)

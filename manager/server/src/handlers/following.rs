@@ -16,8 +16,8 @@ use tonic::{Request, Status};
 
 use super::request::{check_size, request_id};
 use super::subject::service_subject;
-use crate::actor;
 use crate::manager::Manager;
+use crate::{actor, audit};
 
 pub(super) async fn get(manager: &Manager) -> Result<Following, Status> {
     let view = manager.read().await?;
@@ -81,14 +81,27 @@ pub(super) async fn operate(
                 apply(verb, request, follower);
             }
         }
-        Ok(vec![Change::update(following)])
+        let mut changes = vec![Change::update(following)];
+        if !action(verb).is_empty() {
+            changes.extend(view.stacks().named(name).map(|stack| audit::mention(stack)));
+        }
+        Ok(changes)
     };
-    manager.change(&id, plan).await?;
+    actor::doing(action(verb), manager.change(&id, plan)).await?;
 
     let view = manager.replica().view();
     let follower = view.following().and_then(|all| all.followers.get(name));
     let requested = follower.ok_or_else(not_followed)?.requested;
     Ok(OperateFollowerReply { requested })
+}
+
+/// Describes an operation for the history; empty if a deployment will show it.
+fn action(verb: Verb) -> &'static str {
+    match verb {
+        Verb::Pause => "following paused",
+        Verb::Resume => "following resumed",
+        Verb::Check | Verb::Deploy | Verb::ForgetFailure => "",
+    }
 }
 
 fn apply(verb: Verb, request: &OperateFollowerRequest, follower: &mut Follower) {

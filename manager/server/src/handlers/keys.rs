@@ -43,7 +43,8 @@ pub(super) async fn create(
         let changes = vec![Change::update(cluster)];
         check_size("the list of deploy keys", &changes).map(|()| changes)
     };
-    manager.change(request_id, add).await?;
+    let action = format!("deploy key {} created", key.name);
+    actor::doing(action, manager.change(request_id, add)).await?;
     // If the request was repeated, the key has the ID from the first time.
     let view = manager.replica().view();
     let key = named(&view, &key.name)?;
@@ -78,7 +79,8 @@ pub(super) async fn remove(
         cluster.deploy_keys.retain(|key| key.name != name);
         Ok(vec![Change::update(cluster)])
     };
-    manager.change(request_id, remove).await?;
+    let action = format!("deploy key {name} revoked");
+    actor::doing(action, manager.change(request_id, remove)).await?;
     Ok(RemoveKeyReply {})
 }
 

@@ -17,6 +17,7 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
 use super::{CallerChannels, NodeRequestHandle};
+use crate::audit;
 use crate::handlers::find;
 use crate::manager::Manager;
 
@@ -43,6 +44,12 @@ pub(crate) async fn exec(
     let task = running_task(&view, &spec.task)?;
     manager.await_session(&task.node_id).await?;
 
+    let action = match spec.debug_image.as_str() {
+        "" => "exec in",
+        _ => "debug in",
+    };
+    audit::record_access(manager, &view, &task, action).await?;
+
     let what = node_request::What::Exec(NodeExecRequest {
         task_id: task.id.clone(),
         spec: Some(ExecSpec {
@@ -64,9 +71,26 @@ pub(crate) async fn access_task(
     let TaskAccess { task, what } = first.access.unwrap_or_default();
     let what =
         what.ok_or_else(|| Status::invalid_argument("the first message asks for nothing"))?;
-    let task = running_task(&manager.read().await?, &task)?;
+    let view = manager.read().await?;
+    let task = running_task(&view, &task)?;
     manager.await_session(&task.node_id).await?;
+
+    if let Some(action) = action(&what) {
+        audit::record_access(manager, &view, &task, action).await?;
+    }
     access(manager, &task, what, sent)
+}
+
+/// Describes an access for the history; `None` if it only lists the processes.
+fn action(what: &task_access::What) -> Option<&'static str> {
+    match what {
+        task_access::What::Processes(_) => None,
+        task_access::What::Streams(_) => Some("attach to"),
+        task_access::What::CopyFrom(_) => Some("copy from"),
+        task_access::What::CopyTo(_) => Some("copy to"),
+        task_access::What::Port(_) => Some("tunnel to"),
+        task_access::What::Signal(_) => Some("signal to"),
+    }
 }
 
 /// Asks the node of a task to do something with its container, and returns the output.

@@ -93,13 +93,6 @@ impl KeyApi {
         keys::check_session(&self.view, &self.key, stack, service, &task, session)
             .map_err(status)?;
 
-        let name = task.name(&service.spec.name);
-        tracing::info!(
-            key = self.key.name,
-            task = name,
-            ?session,
-            "a deploy key enters a task"
-        );
         Ok(task.id.clone())
     }
 }
