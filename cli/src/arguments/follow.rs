@@ -166,6 +166,9 @@ It pulls nothing, and a tag that has not moved doesn't count against the limit o
 To update a service, run `minictl up -d --pull always SERVICE`. With `pull_policy: daily`, that happens by itself.
 Exit codes: 0 all registries have answered, 1 a tag could not be checked.")]
 pub(crate) struct OutdatedArgs {
+    /// Check only this application
+    #[arg(short, long, value_name = "NAME")]
+    pub(crate) project_name: Option<String>,
     /// Format the output: table, json, or a template such as '{{.Service}}'
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<String>,
@@ -192,7 +195,10 @@ impl FollowCommand {
 impl OutdatedArgs {
     /// Declares where the verb runs, and which files it names.
     pub(crate) fn reach(&self) -> Reach {
-        let OutdatedArgs { format: _ } = self;
+        let OutdatedArgs {
+            project_name: _,
+            format: _,
+        } = self;
         Reach::host_or_cluster().with_logins()
     }
 }

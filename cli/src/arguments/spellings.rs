@@ -4,8 +4,8 @@
 
 use std::ffi::OsString;
 
-use clap::Command;
 use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, Command};
 
 use super::context;
 
@@ -22,9 +22,11 @@ const FORMER_NAMES: &[(&str, &str)] = &[
 
 /// Docker's commands that have no `-p`, each with the one that does the same for an application.
 const FOR_APPLICATIONS: &[(&str, &str)] = &[
+    ("doctor", "why"),
     ("events", "compose events"),
     ("service logs", "logs"),
     ("service ls", "stack services"),
+    ("volume ls", "compose volumes"),
 ];
 
 /// The names that the help gives to an argument that is an application.
@@ -88,14 +90,57 @@ fn move_application(option: &str, words: &mut Vec<OsString>, tree: &Command) -> 
         others.splice(command_at + 1..command_at + 1, pair);
     } else {
         let (_, verb) = path.last()?;
-        let argument = verb.get_positionals().next()?.get_value_names()?.first()?;
-        if !APPLICATION_ARGUMENTS.contains(&argument.as_str()) {
+        let operand = verb.get_positionals().next()?;
+        let label = operand.get_value_names()?.first()?.as_str();
+        if APPLICATION_ARGUMENTS.contains(&label) {
+            others.push(name);
+        } else if label.starts_with("SERVICE") || names == ["inspect"] {
+            qualify_services(name.to_str()?, operand, &mut others, tree)?;
+        } else {
             return None;
         }
-        others.push(name);
     }
 
     (others != *words).then(|| *words = others)
+}
+
+/// Puts an application before the services that are the values of `operand`: `shop/web` for `web`.
+/// Returns `None` if there is no service, or one is of another application.
+fn qualify_services(
+    application: &str,
+    operand: &Arg,
+    words: &mut [OsString],
+    tree: &Command,
+) -> Option<()> {
+    for (index, service) in values_of(operand, words, tree)?.iter().enumerate() {
+        let qualified = match service.split_once('/') {
+            Some((own, _)) if own == application => continue,
+            Some(_) => return None,
+            None => format!("{application}/{service}"),
+        };
+
+        // The same word may also be the value of an option, so the parser says which one it is.
+        let is_operand = |at: &usize| {
+            let mut changed = words.to_vec();
+            changed[*at] = qualified.clone().into();
+            values_of(operand, &changed, tree).is_some_and(|now| now.get(index) == Some(&qualified))
+        };
+        let at = (1..words.len())
+            .filter(|at| words[*at] == **service)
+            .find(is_operand)?;
+        words[at] = qualified.into();
+    }
+    Some(())
+}
+
+/// Returns the values that the words give to an argument of their verb.
+fn values_of(argument: &Arg, words: &[OsString], tree: &Command) -> Option<Vec<String>> {
+    let matches = tree.clone().try_get_matches_from(words).ok()?;
+    let levels = std::iter::successors(Some(&matches), |above| Some(above.subcommand()?.1));
+    let values = levels.last()?.get_raw(argument.get_id().as_str())?;
+    values
+        .map(|value| Some(value.to_str()?.to_owned()))
+        .collect()
 }
 
 /// Returns the commands that the words name, each with the position of its name.
@@ -134,12 +179,24 @@ mod tests {
             ("stack up -p shop", "stack up shop"),
             ("service ls -q -p shop", "stack services -q shop"),
             ("follow now --project-name shop", "follow now shop"),
+            ("volume ls -p shop", "compose -p shop volumes"),
+            ("inspect -p shop web", "inspect shop/web"),
+            (
+                "service ps -p shop web shop/db",
+                "service ps shop/web shop/db",
+            ),
+            ("service scale -p shop web=3", "service scale shop/web=3"),
+            (
+                "service update -p shop --hostname web web",
+                "service update --hostname web shop/web",
+            ),
         ] {
             assert_eq!(parsed(line), Some(parsed(same_as).unwrap()), "{line}");
         }
         for line in [
             "node ls -p shop",
             "rm -p shop",
+            "service rm -p shop bank/web",
             "stack up -p shop blog",
             "-p shop",
         ] {

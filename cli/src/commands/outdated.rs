@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::follow::tags::services;
 use crate::arguments::follow::OutdatedArgs;
-use crate::failure::{Outcome, print};
+use crate::failure::{Failure, Outcome, print};
 use crate::invocation::Invocation;
 use crate::output::format::{Columns, listing};
 
@@ -30,10 +30,17 @@ pub(crate) fn outdated(args: &OutdatedArgs, invocation: &Invocation) -> Outcome 
     let store = Store::new(invocation.client()?);
     let all = services(&store, invocation)?;
     let options = invocation.registry_options()?;
+    let wanted = args.project_name.as_ref();
     let questions: Vec<_> = all
         .iter()
+        .filter(|service| wanted.is_none_or(|name| service.application == *name))
         .map(|service| (service, options.clone()))
         .collect();
+    if let Some(name) = wanted.filter(|_| questions.is_empty()) {
+        return Err(Failure::new(format!(
+            "no application {name} has an image from a registry; see `minictl compose ls`"
+        )));
+    }
     let known = if has_records {
         store.load()?
     } else {
