@@ -111,7 +111,7 @@ fn worst_stacks() -> Vec<StackSpec> {
     let allowed = |version: u64| {
         let service = |number: u32| {
             let mut spec = ServiceSpec {
-                name: format!("evil_{number}"),
+                name: format!("evil/{number}"),
                 mode: Some(ServiceMode::Replicated(Replicated { replicas: 4 })),
                 ..ServiceSpec::default()
             };
