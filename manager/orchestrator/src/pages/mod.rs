@@ -47,7 +47,7 @@ pub fn reports(view: &View, service: &Service, probes: &[PageProbes]) -> Vec<Sit
     let usual = usual_pages(view, service, probes);
     let sites = by_site(view, probes).into_iter();
     sites
-        .map(|(site, probes)| report(site, &probes, usual.get(site).map(|usual| usual.page)))
+        .map(|(site, probes)| report(site, &probes, usual.get(site)))
         .collect()
 }
 
@@ -97,7 +97,12 @@ fn by_site<'a>(view: &View, probes: &'a [PageProbes]) -> BTreeMap<&'a str, Vec<&
     sites
 }
 
-fn report(site: &str, probes: &[&PageProbes], usual: Option<Page>) -> SiteReport {
+fn report(site: &str, probes: &[&PageProbes], usual: Option<&UsualPage>) -> SiteReport {
+    // A site that is known to be broken must not look well because its tasks were replaced.
+    let is_missed = usual.is_some_and(|usual| usual.is_missed);
+    let needed = if is_missed { 1 } else { PageProbes::CONFIRMED };
+
+    let usual = usual.map(|usual| usual.page);
     let front_pages = || probes.iter().filter(|probes| probes.path.is_none());
     let is_fine = |probes: &&PageProbes| {
         let last = probes.recent.last();
@@ -107,7 +112,7 @@ fn report(site: &str, probes: &[&PageProbes], usual: Option<Page>) -> SiteReport
     // The front page comes first, because that is the one that visitors see.
     let mut faulty: Vec<_> = probes
         .iter()
-        .filter_map(|probes| Some((probes, confirmed_fault(probes, usual)?)))
+        .filter_map(|probes| Some((probes, confirmed_fault(probes, usual, needed)?)))
         .collect();
     faulty.sort_by_key(|(probes, _)| &probes.path);
     let fault = faulty.first().map(|(first, (page, description))| Fault {
@@ -129,11 +134,16 @@ fn report(site: &str, probes: &[&PageProbes], usual: Option<Page>) -> SiteReport
     }
 }
 
-/// Returns the last page and what is wrong with it, if something is with all of the last ones.
-fn confirmed_fault(probes: &PageProbes, usual: Option<Page>) -> Option<(Page, String)> {
+/// Returns the last page and what is wrong with it, if something is with all of the last ones and
+/// there are as many as `needed`.
+fn confirmed_fault(
+    probes: &PageProbes,
+    usual: Option<Page>,
+    needed: usize,
+) -> Option<(Page, String)> {
     let recent = &probes.recent;
     let is_wrong = |page: &Page| describe(probes, *page, usual).is_some();
-    if recent.len() < PageProbes::CONFIRMED || !recent.iter().all(is_wrong) {
+    if recent.len() < needed || !recent.iter().all(is_wrong) {
         return None;
     }
 
@@ -189,7 +199,7 @@ fn usual_pages(
         }
 
         if let Some(usual) = known.get_mut(site) {
-            let report = report(site, &probes, Some(usual.page));
+            let report = report(site, &probes, Some(usual));
             // New tasks have confirmed nothing yet, and leave it as it is.
             let has_recovered =
                 report.answers && probes.iter().any(|probes| probes.settled().is_some());

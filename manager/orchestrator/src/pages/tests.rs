@@ -109,7 +109,7 @@ fn a_worse_page_is_reported_however_long_it_lasts_and_whatever_is_deployed() {
             for _ in 0..2 {
                 assert_eq!(shop.probe(None, vec![now; 3]).as_deref(), Some(expected));
                 shop.deploy();
-                assert_eq!(shop.probe(None, vec![now]), None);
+                assert_eq!(shop.probe(None, vec![now]).as_deref(), Some(expected));
             }
             assert_eq!(shop.shows(200, SHOP), None);
         }

@@ -66,7 +66,7 @@ fn a_quiet_wordpress_that_breaks_is_a_problem_until_it_is_repaired() {
 
         in_web 'mv /html/wp-content/themes /html/lost'
         eventually has_problem 'is empty'; prints ' 200 0' visit /
-        minictl restart web; let_it_learn; has_problem 'is empty'
+        minictl restart web; eventually has_problem 'is empty'; sleep 10; has_problem 'is empty'
         in_web 'mv /html/lost /html/wp-content/themes'; is_repaired
 
         in_web 'echo RedirectMatch ^/$ / >/html/.htaccess'
