@@ -204,12 +204,7 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
         let more = headline.problem_count - problems.len();
         for problem in problems {
             let line = Line::coloured(format!("✕ {}", problem.text), Color::DarkRed);
-            // A problem that is cut off loses its advice, so that only happens when there are many.
-            if lines.len() <= limit.saturating_add(MAX_PROBLEM_LINES) {
-                lines.extend(line.wrapped(width).into_iter().take(MAX_PROBLEM_LINES));
-            } else {
-                lines.push(line);
-            }
+            add_with_advice(&mut lines, line, limit, width);
         }
         lines.extend((more > 0).then(|| {
             Line::coloured(
@@ -217,12 +212,24 @@ fn top(state: &State, width: usize, limit: usize) -> Column {
                 Color::DarkRed,
             )
         }));
-        let notices = headline.notices.iter().take(limit);
-        lines.extend(notices.map(|notice| Line::new(format!("note: {}", notice.text))));
+        for notice in headline.notices.iter().take(limit) {
+            let line = Line::new(format!("note: {}", notice.text));
+            add_with_advice(&mut lines, line, limit, width);
+        }
         lines.extend(board::updates(&state.objects).take(limit));
     }
     lines.push(Line::new("─".repeat(width.min(1000))));
     lines
+}
+
+/// Adds a problem or a notice. One that is cut off loses its advice, so that only happens when
+/// there are many more lines than `limit`.
+fn add_with_advice(lines: &mut Vec<Line>, line: Line, limit: usize, width: usize) {
+    if lines.len() <= limit.saturating_add(MAX_PROBLEM_LINES) {
+        lines.extend(line.wrapped(width).into_iter().take(MAX_PROBLEM_LINES));
+    } else {
+        lines.push(line);
+    }
 }
 
 fn bottom(state: &State, width: usize) -> Column {
