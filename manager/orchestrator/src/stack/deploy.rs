@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Config, DataWarnings, Deployment, DeploymentOutcome, Network, PortSpec, Release,
-    ReleaseSnapshot, Secret, Service, ServiceSpec, Stack, StackSpec, UpdateOrder,
+    Config, DataWarnings, Deployment, DeploymentOutcome, Network, PortSpec, Release, Secret,
+    Service, ServiceSpec, Stack, StackSpec, UpdateOrder,
 };
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
 use super::naming::{labelled, shortened};
+use super::origin::Origin;
 use super::release::{members, probe_tasks};
 use super::validate::{check_name, check_names, check_no_project, check_ports, check_unwatched};
 use super::{
@@ -21,27 +22,6 @@ use crate::plan::{Ids, after};
 use crate::release::{Effect, Refusal, is_skipped, needs_snapshot};
 use crate::service::releases::ReleaseContext;
 use crate::{check, data, service, volumes};
-
-/// Where a specification comes from.
-pub(super) enum Origin<'a> {
-    /// A person: it is whole.
-    Asked,
-    /// A person, who makes a stack of a project.
-    Adopted(&'a data::Adoption),
-    /// The running services with newer images. Secrets and configs are only known by name.
-    Updated,
-    /// An earlier deployment, of which secrets and configs are only known by name.
-    Kept {
-        /// Services that were added by later deployments, and are removed.
-        later: BTreeSet<String>,
-        /// The number of that deployment.
-        number: u64,
-        /// The services that it had only created.
-        not_started: &'a [String],
-        /// The snapshots that become their volumes again, each with a text for people.
-        restores: Vec<(ReleaseSnapshot, String)>,
-    },
-}
 
 /// The changes that a deployment has planned so far.
 pub(super) struct Draft<'a, 'i> {

@@ -6,6 +6,7 @@ use model::{Platform, ServiceSpec, Stack, StackSpec};
 use spec::Timestamp;
 use store::View;
 
+use super::origin::Origin;
 use super::{DeploymentPlan, StackError, deploy, records};
 use crate::allocator::INGRESS;
 use crate::author::author_of;
@@ -90,14 +91,7 @@ pub fn update_images(
         prune: false,
         ..newest.spec.clone()
     };
-    deploy::run(
-        view,
-        &spec,
-        &deploy::Origin::Updated,
-        AUTOMATIC_UPDATE,
-        now,
-        ids,
-    )
+    deploy::run(view, &spec, &Origin::Updated, AUTOMATIC_UPDATE, now, ids)
 }
 
 /// Checks whether the author of a `service` may deploy the services that are `changed` for it.

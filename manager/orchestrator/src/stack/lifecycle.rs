@@ -7,7 +7,7 @@ use model::{
 use spec::Timestamp;
 use store::{Change, View};
 
-use super::deploy::Origin;
+use super::origin::Origin;
 use crate::plan::Ids;
 use crate::service::slots::{has_ended, is_runnable};
 use crate::service::suspension::resume;

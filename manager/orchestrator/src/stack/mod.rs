@@ -8,6 +8,7 @@ use model::{Deployment, Node, ServiceSpec, Stack, StackSpec};
 use spec::Timestamp;
 use store::{Change, Transaction, View};
 
+use self::origin::Origin;
 use crate::plan::{Ids, Plan};
 use crate::release::{Refusal, advice, rollback_reason};
 use crate::{data, volumes};
@@ -28,6 +29,7 @@ mod lifecycle;
 mod naming;
 mod node_bound;
 mod objects;
+mod origin;
 mod outcome;
 mod plan;
 #[cfg(test)]
@@ -66,7 +68,7 @@ pub fn deploy(
     now: Timestamp,
     ids: Ids<'_>,
 ) -> Result<DeploymentPlan, StackError> {
-    deploy::run(view, spec, &deploy::Origin::Asked, reason, now, ids)
+    deploy::run(view, spec, &Origin::Asked, reason, now, ids)
 }
 
 /// The changes that make a stack of the project with its name. That project is no obstacle, and the
@@ -98,7 +100,7 @@ pub fn adopt(
         changes: vec![Change::update(node)],
         ..Transaction::default()
     });
-    let origin = deploy::Origin::Adopted(adoption);
+    let origin = Origin::Adopted(adoption);
     deploy::run(&afterwards, spec, &origin, "adopt", now, ids)
 }
 
@@ -260,7 +262,7 @@ fn plan_rollback(
         ));
         Vec::new()
     };
-    let origin = deploy::Origin::Kept {
+    let origin = Origin::Kept {
         number: target.number,
         later,
         not_started: &target.not_started,
