@@ -101,6 +101,25 @@ fn whoever_may_deploy_an_application_may_operate_it() {
 }
 
 #[test]
+fn a_rollback_does_not_repeat_a_command_that_was_run_once() {
+    on_server(
+        r#"
+        cat >compose.override.yaml <<'END'
+services:
+  reset: {image: $IMAGE, profiles: [tools], command: echo wiped}
+END
+        prints wiped minictl compose run --rm -T reset
+        rm compose.override.yaml; PAGE=second dev up -d --remove-orphans; prints second page
+        eventually code 1 minictl service inspect shop/reset
+
+        dev rollback; prints first page
+        code 1 grep wiped <(minictl service logs shop/reset)
+        prints 'it is created' eval 'minictl why shop/reset || true'
+    "#,
+    );
+}
+
+#[test]
 fn a_reader_sees_no_variable_and_changes_nothing() {
     on_server(
         r#"
