@@ -65,6 +65,23 @@ impl LogTarget {
         nodes.map(request).collect()
     }
 
+    /// Returns the name of a removed task, which its node has archived in Swarm's spelling. Its
+    /// service may be gone too.
+    pub(super) fn archived_task_name(&self, view: &View, archived: &str) -> String {
+        let stack_id = match self {
+            LogTarget::Stack(id) => Some(id),
+            LogTarget::Service(id) => view.services().get(id).map(|service| &service.stack_id),
+            LogTarget::Task(_) => None,
+        };
+        let named = stack_id
+            .and_then(|id| view.stacks().get(id))
+            .and_then(|stack| {
+                let own = archived.strip_prefix(&stack.name)?.strip_prefix('_')?;
+                Some(model::full_name(&stack.name, own))
+            });
+        named.unwrap_or_else(|| archived.to_owned())
+    }
+
     /// Whether one of these events concerns such a task. Without events, this is assumed.
     pub(super) fn affected(&self, view: &View, new_events: Option<&[Arc<[Event]>]>) -> bool {
         let Some(new_events) = new_events else {

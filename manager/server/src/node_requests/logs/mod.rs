@@ -259,6 +259,7 @@ impl Collector {
             SourceEvent::Message(LogMessage::Lines(lines)) => {
                 let progress = self.started.entry(task_id).or_default();
                 let now = Instant::now();
+                let view = self.manager.replica().view();
                 for line in lines {
                     // Lines from before the node was lost are sent again.
                     if line.at_ns <= source.after_ns {
@@ -266,7 +267,7 @@ impl Collector {
                     }
                     progress.last_ns = progress.last_ns.max(line.at_ns);
                     let (task_name, id) = match line.task.rsplit_once('.') {
-                        Some((name, id)) => (task_name(&self.manager.replica().view(), name), id),
+                        Some((name, id)) => (self.target.archived_task_name(&view, name), id),
                         None => (label.task_name.clone(), label.task_id.as_str()),
                     };
                     let line = LogLine {
@@ -337,13 +338,4 @@ impl Collector {
             self.tx.send(Ok(reply)).await.map_err(drop)?;
         }
     }
-}
-
-/// Returns the name of a removed task, which its node has archived in Swarm's spelling.
-fn task_name(view: &View, archived: &str) -> String {
-    let named = archived.rsplit_once('.').and_then(|(service, slot)| {
-        let service = view.service_spelled(service)?;
-        Some(format!("{}.{slot}", service.spec.name))
-    });
-    named.unwrap_or_else(|| archived.to_owned())
 }
