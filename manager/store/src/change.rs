@@ -135,6 +135,14 @@ impl Change {
         }
     }
 
+    /// Returns the object if the change creates or replaces one.
+    pub fn written(&self) -> Option<&Kind> {
+        match self.action.as_ref()? {
+            Action::Create(object) | Action::Update(object) => object.kind.as_ref(),
+            Action::Remove(_) => None,
+        }
+    }
+
     /// Replaces an object. `meta.version` is the version that this one is based on.
     pub fn update(object: impl Into<Kind>) -> Self {
         Change {

@@ -6,7 +6,7 @@ use api::refusal;
 use consensus::ReadError;
 use orchestrator::exposure;
 use store::transaction::RefusalKind;
-use store::{Change, Refusal, Transaction, TransactionReply, View};
+use store::{Change, Kind, Refusal, Transaction, TransactionReply, View};
 use tonic::Status;
 
 use super::Manager;
@@ -55,11 +55,15 @@ impl Manager {
     /// Changes the state. `build` computes the changes from the current view, and is called again
     /// if another change came between. Returns the new version. Without changes, nothing is
     /// written.
+    ///
+    /// Requests that write services take turns. Their checks read all other services, for host
+    /// names and quotas, and the store only notices two changes of the same object.
     pub(crate) async fn change(
         &self,
         request_id: &str,
         mut build: impl FnMut(&View) -> Result<Vec<Change>, Status>,
     ) -> Result<u64, Status> {
+        let mut turn = None;
         let mut attempt = 0;
         loop {
             attempt += 1;
@@ -73,6 +77,13 @@ impl Manager {
                 let changes = build(&view)?;
                 if changes.is_empty() {
                     return Ok(view.version());
+                }
+
+                if turn.is_none() && changes.iter().any(writes_service) {
+                    let last_write = turn.insert(self.0.service_writes.lock().await);
+                    if **last_write > view.version() {
+                        continue;
+                    }
                 }
 
                 // This is the last check, so that a wrong guess at a key costs a real change.
@@ -94,7 +105,12 @@ impl Manager {
             };
 
             match reply.refusal {
-                None => return Ok(reply.version),
+                None => {
+                    if let Some(last_write) = &mut turn {
+                        **last_write = reply.version.max(**last_write);
+                    }
+                    return Ok(reply.version);
+                }
                 Some(refusal)
                     if attempt < ATTEMPTS && self.is_conflict(&refusal, view.version()) => {}
                 Some(refusal) => return Err(failure::refusal(refusal)),
@@ -137,4 +153,8 @@ impl Manager {
             .await
             .map_err(failure::proposal)
     }
+}
+
+fn writes_service(change: &Change) -> bool {
+    matches!(change.written(), Some(Kind::Service(_)))
 }

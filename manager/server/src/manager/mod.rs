@@ -126,6 +126,8 @@ struct Inner {
     consensus: Consensus<Machine, RealDisk>,
     replica: Replica,
     proposer: Proposer,
+    /// Held while a request writes a service. It has the version of the last such write.
+    service_writes: tokio::sync::Mutex<u64>,
     raft_runtime: RaftRuntime,
     peers: Peers,
     sessions: Mutex<Sessions>,
@@ -175,6 +177,7 @@ impl Manager {
             advertise: setup.advertise,
             tls: setup.tls,
             proposer: Proposer::spawn(consensus.clone()),
+            service_writes: tokio::sync::Mutex::new(0),
             consensus,
             replica,
             raft_runtime,

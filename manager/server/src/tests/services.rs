@@ -51,6 +51,32 @@ async fn deployments_at_once_follow_one_another() {
     assert_eq!(numbers, (1..=5).collect::<Vec<_>>());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn services_that_ask_for_a_host_name_at_once_learn_of_each_other() {
+    let place = Place::new(&["w1"]).await;
+    let requests = (0..8).map(|number| {
+        let mut control = place.control.clone();
+        let mut spec = spec(&format!("web{number}"), 0);
+        spec.labels
+            .insert("mini.http.host".into(), "shop.example.org".into());
+        spec.endpoint.ports.push(model::PortSpec {
+            target: 80,
+            published: 8080,
+            mode: model::PublishMode::Http.into(),
+            ..model::PortSpec::default()
+        });
+        async move {
+            let request = CreateServiceRequest { spec: Some(spec) };
+            let reply = control.create_service(request).await.expect("created");
+            reply.into_inner().warnings.len()
+        }
+    });
+
+    let mut rivals = futures_util::future::join_all(requests).await;
+    rivals.sort_unstable();
+    assert_eq!(rivals, Vec::from_iter(0..8));
+}
+
 fn update(spec: ServiceSpec) -> UpdateServiceRequest {
     UpdateServiceRequest {
         service: spec.name.clone(),
