@@ -10,6 +10,8 @@ import { FORMATS } from "./plots.js";
 const MAX_LARGE_BOXES = 200;
 /** With many tasks, a frame draws at most this many columns. The others follow in the next frames. */
 const MAX_COLUMNS_AT_ONCE = 18;
+/** The first frame draws at most this many services, which fill a large screen. */
+const MAX_FIRST_SERVICES = 60;
 const MAX_UPDATES = 5;
 const MAX_UPDATE_BOXES = 40;
 /** Colour is never the only sign of a phase. */
@@ -110,7 +112,9 @@ function draw() {
   const unplaced = tasksOf.has("") ? [{ id: "", name: "No node yet" }] : [];
   const arrivals = [];
   const inOrder = [...[...nodes.values()].sort(byName), ...unplaced];
-  const postponed = isCompact ? inOrder.filter(({ id }) => dirty.has(id)).slice(MAX_COLUMNS_AT_ONCE) : [];
+  // Below many services, the columns are out of sight at first.
+  const isPartial = !serviceRows.size && !$("#filter").value && services.size > MAX_FIRST_SERVICES;
+  const postponed = isCompact ? inOrder.filter(({ id }) => dirty.has(id)).slice(isPartial ? 1 : MAX_COLUMNS_AT_ONCE) : [];
   for (const { id } of postponed) dirty.delete(id);
   setChildren($("#nodes"), inOrder.map((node) => column(node, arrivals)));
   arrivals.forEach(animateArrival);
@@ -118,7 +122,7 @@ function draw() {
   const all = [...services.values()].sort((a, b) => compare(a.stack, b.stack) || byName(a, b));
   const updating = all.filter((it) => it.update).sort((a, b) => b.update.in_progress - a.update.in_progress);
   fill($("#updates"), updating.slice(0, MAX_UPDATES).map(updateRow));
-  const listed = all.filter((it) => matches(it.stack, it.name, it.ports));
+  const listed = all.filter((it) => matches(it.stack, it.name, it.ports)).slice(0, isPartial ? MAX_FIRST_SERVICES : Infinity);
   for (const name of stackRows.keys()) if (!listed.some((it) => it.stack === name)) stackRows.delete(name);
   const beginsStack = (service, index) => service.stack && service.stack !== listed[index - 1]?.stack;
   fill($("#services"), listed.flatMap((it, index) => (beginsStack(it, index) ? [stackRow(it), serviceRow(it)] : [serviceRow(it)])));
@@ -126,7 +130,7 @@ function draw() {
   drawCertificates();
   dirty.clear();
   for (const { id } of postponed) dirty.add(id);
-  if (dirty.size) frame = requestAnimationFrame(draw);
+  if (dirty.size || isPartial) frame = requestAnimationFrame(draw);
 }
 
 function fill(section, items) {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use api::v1::control_client::ControlClient;
 use api::v1::watch_event::Object;
 use api::v1::{DeployStackRequest, UpdateServiceRequest, WatchRequest};
+use futures_util::future::try_join_all;
 use model::{Replicated, ServiceMode, ServiceSpec, StackSpec};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -98,13 +99,15 @@ pub(crate) async fn application_rows(directory: &Path) -> Vec<Row> {
     let mut times = Vec::new();
     for numbers in [0..1, 1..many] {
         let tasks = numbers.end * APPLICATION_SERVICES.len();
-        for number in numbers {
+        // One by one, each would wait for the hollow nodes to report their volumes.
+        let deploy = async |number| {
             let request = DeployStackRequest {
                 spec: Some(application(number)),
                 ..DeployStackRequest::default()
             };
-            control.deploy_stack(request).await.expect("a stack");
-        }
+            control.clone().deploy_stack(request).await
+        };
+        try_join_all(numbers.map(deploy)).await.expect("stacks");
         fleets
             .until("all tasks run", WAIT_TIMEOUT, |seen| seen.runs == tasks)
             .await;
