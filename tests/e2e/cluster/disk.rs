@@ -49,7 +49,7 @@ fn a_manager_with_a_full_disk_stops_and_recovers_by_itself() {
         let big = "head -c 300000 /dev/zero | minictl config create";
         cluster.sh(others[0], &format!("{big} more-{more} -"));
         let answer = cluster.on(&leader, "node ls");
-        let words = ["this manager stopped", "No space left on device"];
+        let words = ["this manager has stopped", "No space left on device"];
         (answer.code == 1 && words.iter().all(|word| answer.stderr.contains(word))).then_some(())
     });
     cluster.create_config(others[1], "others-go-on").ok();

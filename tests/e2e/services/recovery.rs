@@ -58,7 +58,10 @@ impl Servers {
     }
 
     pub(super) fn back_up(&self, volume: &str) {
-        wait_for_volume(&self.cluster, volume, |row| row["Status"] == "in use");
+        wait_for_volume(&self.cluster, volume, |row| {
+            let status = row["Status"].as_str();
+            status.is_some_and(|status| status.starts_with("in use"))
+        });
         self.on("node1", &format!("volume backup {volume}")).ok();
     }
 }

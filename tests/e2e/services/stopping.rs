@@ -60,7 +60,7 @@ fn stopped_services_come_back_in_their_containers() {
         prints 'web: 0/0 created' with_stderr minictl compose create
         are 'db created web created'; [ -z "$(minictl compose ps -q)" ]
         minictl compose start web; are 'db running web running'
-        [[ $(minictl compose ps db) == *shop-db-1*'(healthy)'* ]]
+        [[ $(minictl compose ps db) == *shop/db.1*'(healthy)'* ]]
         prints ROLE=db minictl service exec shop-db-1 env; prints ROLE=web minictl service exec $(task web) env
         minictl compose exec web sh -c 'echo layer >/file; echo volume >/anonymous/file'
 

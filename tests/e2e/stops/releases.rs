@@ -74,7 +74,10 @@ fn a_bad_release_behind_a_pool_of_connections_replaces_nothing() {
     shop.run("! minictl inspect $(minictl ps -q) | grep VERSION=2");
     shop.serves(1);
 
-    let _visitor = shop.spawn(&reload_an_order());
+    // The task of the site stays, and if that refuses only one visitor, it may be a rate limit.
+    let _visitors = ["127.0.0.2", "127.0.0.3"]
+        .map(|address| reload_an_order().replace("curl", &format!("curl --interface {address}")))
+        .map(|script| shop.spawn(&script));
     has_failed(&release(3, "orders"), "requests with the new version");
     shop.runs(3);
     shop.run("! minictl inspect $(minictl ps -q) | grep VERSION=3");

@@ -151,7 +151,7 @@ fn search_as_each_party(cluster: &Cluster) {
         call("$method")
     );
     let reader = deploy_key(cluster, "reader --read-only");
-    assert_marks(reader(&search(&questions)), "shop-variable");
+    assert_marks(reader(&search(&questions)), "");
 
     // The key mounts each secret that it may.
     let ci = deploy_key(

@@ -21,7 +21,11 @@ fn sh(cluster: &Cluster, node: &str, script: &str) -> Output {
 
 /// Creates a deploy key for the stack `shop`. Returns a function that runs a script with it.
 fn deploy_key<'a>(cluster: &'a Cluster, words: &str) -> impl Fn(&str) -> Output + use<'a> {
-    let create = format!("minictl key create --stack shop --allow registry=127.0.0.1:5000 {words}");
+    let allowed = match words.contains("--read-only") {
+        true => "",
+        false => "--allow registry=127.0.0.1:5000",
+    };
+    let create = format!("minictl key create --stack shop {allowed} {words}");
     let key = sh(cluster, "node1", &create).ok().text();
     move |script| {
         sh(
@@ -42,11 +46,13 @@ fn write_stack(cluster: &Cluster, file: &str, service: &str, rest: &str) {
     cluster.host().write_file(&format!("{file}.yml"), text);
 }
 
-/// Returns a script that sends an empty request with `MINI_KEY`, and prints the raw reply.
+/// Returns a script that sends a request with `MINI_KEY`, and prints the raw reply. The request is
+/// empty, unless it has to name the stack `shop`.
 fn call(method: &str) -> String {
     format!(
         r#"echo ${{MINI_KEY#*-1-}}== | basenc -d --base64url | sed 's/\\n/\n/g; s/"/\n/g' >key.pem
-        head -c 5 /dev/zero | curl -sk --noproxy '*' -E key.pem -H 'content-type: application/grpc' \
+        case {method} in GetStack) printf '\0\0\0\0\6\n\4shop' ;; *) head -c 5 /dev/zero ;; esac |
+            curl -sk --noproxy '*' -E key.pem -H 'content-type: application/grpc' \
             --data-binary @- https://{}:2377/mini.v1.Control/{method}"#,
         address("node1")
     )
