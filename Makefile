@@ -356,7 +356,7 @@ else
 differential: tools
 	@tests/setup/packages 'the comparison with Docker' $(TEST_PACKAGES)
 	@$(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/images/build >/dev/null
-	@status=0; for kind in $(if $(API),api,$(or $(AS),project stack)); do \
+	@status=0; for kind in $(if $(API),api,$(or $(KIND),project stack)); do \
 	    $(SUDO) env MINI_BIN_DIR=$(DEV_BIN) MINI_CACHE='$(MINI_CACHE)' \
 	    MINI_DOCKER="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/docker $(if $(API),,--newest))" \
 	    MINI_COMPOSE="$$($(SUDO) env MINI_CACHE='$(MINI_CACHE)' tests/setup/newest docker-compose)" \
