@@ -69,7 +69,7 @@ fn folders() -> Vec<Row> {
     // All other folders still have the first commit as their last deployment.
     let first = "$(git rev-list --max-parents=0 HEAD | cut -c1-7)";
     let listed = format!(
-        "minictl follow ls --format '{{{{.Commit}}}} {{{{.Status}}}}' | grep -c \"{first} deployed\""
+        "minictl follow ls --format '{{{{.Commit}}}} {{{{.Status}}}}' | grep -c \"{first} deployed\" || true"
     );
     run("many", &listed).prints(&(FOLDERS.get() - 1).to_string());
 

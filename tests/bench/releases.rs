@@ -36,7 +36,7 @@ fn rows() -> Vec<Row> {
     .ok();
 
     let rows = vec![rollback(&host), pause(&host)];
-    host.minictl("down -v").ok();
+    host.script("minictl down -v").ok();
     rows
 }
 

@@ -21,9 +21,10 @@ fn sh(cluster: &Cluster, node: &str, script: &str) -> Output {
 
 /// Creates a deploy key for the stack `shop`. Returns a function that runs a script with it.
 fn deploy_key<'a>(cluster: &'a Cluster, words: &str) -> impl Fn(&str) -> Output + use<'a> {
-    let allowed = match words.contains("--read-only") {
-        true => "",
-        false => "--allow registry=127.0.0.1:5000",
+    let allowed = if words.contains("--read-only") {
+        ""
+    } else {
+        "--allow registry=127.0.0.1:5000"
     };
     let create = format!("minictl key create --stack shop {allowed} {words}");
     let key = sh(cluster, "node1", &create).ok().text();
