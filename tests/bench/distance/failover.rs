@@ -41,6 +41,9 @@ trait Group {
     fn kill(&mut self, member: usize);
 
     fn start(&mut self, member: usize);
+
+    /// Starts the members again that have crashed. Unless a group does so, a crash fails the row.
+    fn restart_crashed(&mut self) {}
 }
 
 pub(super) fn rows() -> Vec<Row> {
@@ -93,10 +96,11 @@ fn trials<G: Group>(group: &mut G) -> Vec<f64> {
 
 /// Waits until each member accepts a change. Without the one that was killed last, the next kill
 /// would leave no majority.
-fn wait_for_all_members<G: Group>(group: &G, trial: usize) {
+fn wait_for_all_members<G: Group>(group: &mut G, trial: usize) {
     for (member, node) in NODES.iter().enumerate() {
         let mut attempt = 0;
         tests::eventually(&format!("{} on {node} accepts a change", G::NAME), || {
+            group.restart_crashed();
             attempt += 1;
             let change = group.change(member, &format!("{node}-{trial}-{attempt}"));
             (run(change).code == 0).then_some(())
@@ -252,6 +256,16 @@ impl Group for Swarm<'_> {
 
     fn start(&mut self, member: usize) {
         self.members[member] = Docker::start_in_lab(self.hosts, NODES[member]);
+    }
+
+    /// dockerd 26.1 crashes now and then. On a server, systemd would start it again.
+    fn restart_crashed(&mut self) {
+        for (member, node) in NODES.iter().enumerate() {
+            if self.members[member].has_ended() {
+                eprintln!("bench: dockerd on {node} has crashed, and is started again");
+                Group::start(self, member);
+            }
+        }
     }
 }
 

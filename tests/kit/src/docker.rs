@@ -126,6 +126,11 @@ impl Docker {
         })
     }
 
+    /// Returns whether the daemon has ended.
+    pub fn has_ended(&mut self) -> bool {
+        self.daemon.try_wait().expect("dockerd's status").is_some()
+    }
+
     /// Ends the daemon with SIGKILL. Its containerd is killed by the kernel then.
     pub fn kill(&mut self) {
         self.daemon.kill().expect("kill dockerd");
@@ -134,6 +139,9 @@ impl Docker {
 
     /// Ends the daemon, which ends its containerd.
     pub fn stop(&mut self) {
+        if self.has_ended() {
+            return;
+        }
         let pid = i32::try_from(self.daemon.id()).expect("a process id is small");
         // SAFETY: kill has no memory effects; the daemon is our child and not yet reaped.
         unsafe { libc::kill(pid, libc::SIGTERM) };
