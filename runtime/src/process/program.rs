@@ -149,20 +149,31 @@ pub(crate) fn find(plan: &ProcessPlan) -> Result<PathBuf> {
             Err(_) => {}
         }
     }
-    match refusal {
-        Some(why) => Err(Error::new(
-            ErrorKind::CommandNotExecutable,
-            format!("can't execute {name:?}: {why}"),
-        )),
-        None if name.contains('/') => Err(Error::new(
+    let (kind, why) = match refusal {
+        Some(why) => (ErrorKind::CommandNotExecutable, why),
+        None if name.contains('/') => (
             ErrorKind::CommandNotFound,
-            format!("can't execute {name:?}: no such file or directory in the container"),
-        )),
-        None => Err(Error::new(
+            "no such file or directory in the container",
+        ),
+        None => (
             ErrorKind::CommandNotFound,
-            format!("can't execute {name:?}: executable file not found in $PATH"),
-        )),
-    }
+            "executable file not found in $PATH",
+        ),
+    };
+    Err(cannot_execute(&name, kind, why))
+}
+
+/// Names only the first word of the program. A name with spaces is usually a whole command line,
+/// whose arguments may be passwords, and the error reaches people who must not see those.
+fn cannot_execute(name: &str, kind: ErrorKind, why: &str) -> Error {
+    let message = match name.split_once(char::is_whitespace) {
+        None => format!("can't execute {name:?}: {why}"),
+        Some((first, _)) => format!(
+            "can't execute {:?}: {why}; if that is a command line, pass the program and each argument separately",
+            format!("{first} ...")
+        ),
+    };
+    Error::new(kind, message)
 }
 
 /// The arguments of execve(2), which need no more allocation.
@@ -416,5 +427,5 @@ fn exec_error(plan: &ProcessPlan, errno: Errno) -> Error {
         Errno::ENOMEM => (ErrorKind::Limit, "not enough memory within the limits"),
         other => (ErrorKind::CommandNotExecutable, other.desc()),
     };
-    Error::new(kind, format!("can't execute {name:?}: {why}"))
+    cannot_execute(&name, kind, why)
 }
