@@ -48,6 +48,12 @@ pub(crate) fn typed_here(line: CommandLine, this_host: Option<&'static dyn ThisH
     let global = line.global;
     let target = reach.target(program, global.host.as_deref(), global.context.as_deref());
     let mut target = target.map_err(not_begun)?;
+    if let Some(target) = target.as_ref().filter(|target| target.ignores_key()) {
+        console::warn(&format!(
+            "MINI_KEY is not used, because {} takes precedence",
+            target.setting
+        ));
+    }
     let is_for_stand_in = match &mut target {
         Some(target) if reach.accepts_stand_in => use_stand_in(target).map_err(not_begun)?,
         _ => false,

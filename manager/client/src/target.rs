@@ -62,6 +62,11 @@ impl Target {
         (option == "--context").then_some(value)
     }
 
+    /// Returns whether a deploy key is set, but this daemon is reached without it.
+    pub fn ignores_key(&self) -> bool {
+        key::is_set() && !matches!(self.endpoint, Endpoint::Key(_))
+    }
+
     fn of_host(host: &str, setting: String, undo: &'static str) -> Result<Option<Self>, Error> {
         Ok(Some(Target {
             endpoint: Endpoint::parse(host, None).map_err(explain(&setting, undo))?,
