@@ -60,6 +60,7 @@ fn whoever_may_deploy_an_application_may_operate_it() {
         prints '3 orders' dev compose run --rm -T report
         dev env PAGE=second; prints second page
         dev rollback; prints first page
+        refuses --no-deploy dev env PAGE=third; prints first page
         prints 'key dev' dev deployments
         story() { minictl why shop/web --since 1h || true; }
         for action in restart scale stop; do eventually grep -E "$action.*key dev" <<<"$(story)"; done
@@ -132,6 +133,18 @@ fn a_reader_sees_no_variable_and_changes_nothing() {
             reader $words >/tmp/seen-$$ 2>&1; [ -s /tmp/seen-$$ ]; code 1 grep -E 'swordfish|bank' /tmp/seen-$$
         done
         rm /tmp/seen-$$
+
+        # A command line in the place of a program must not bring its arguments into the error.
+        cd "$OLDPWD"
+        echo 'services: {typo: {image: $IMAGE, entrypoint: ["httpd -r $TOKEN"]}}' >compose.override.yaml
+        refuses 'each argument separately' dev up -d
+        for words in 'deployments -p shop' 'why shop --since 1h' 'events --since 1h --until 0s'; do
+            eventually prints 'httpd ...' eval "reader $words || true"; code 1 grep swordfish <(reader $words 2>&1)
+        done
+        cd /
+
+        # The socket of this host comes before a key, and has all rights.
+        prints 'MINI_KEY is not used' eval 'MINI_KEY=$READER minictl stack ls 2>&1'
 
         for words in 'restart shop/web' 'stop shop/web' 'scale shop/web=0' 'rollback -p shop' 'env -p shop' \
             'env -p shop --no-deploy A=1' 'exec shop/web env' 'top shop/web' 'maintenance on -p shop'; do

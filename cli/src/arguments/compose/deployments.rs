@@ -58,6 +58,7 @@ Examples:
   minictl env -p shop --unset LOG
   minictl env -p shop
 
+A change is deployed at once: with the followed branch, or else with the compose files here, as by `up -d`.
 The variables count as the last lines of .env, for a followed branch and for `up` from anywhere.
 They are stored as secrets are, so the list has only their names.";
 

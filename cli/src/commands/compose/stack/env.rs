@@ -99,7 +99,9 @@ pub(super) fn env(
             Ok(code)
         }
         Release::Files => {
-            print_stderr(&format!("The variables of {name} are stored.\n"));
+            print_stderr(&format!(
+                "The variables of {name} are stored. Its compose files are deployed with them, as by `up -d`.\n"
+            ));
             super::up::up_with_defaults(stack, source, invocation)
         }
     }
@@ -134,11 +136,20 @@ fn choose_release(
             ignores_warnings: false,
         })),
         None if !stack.is_deployed() => Ok(Release::Later),
+        None if is_rolled_back(stack) => Err(Failure::new(format!(
+            "{name} has been rolled back, and deploying its compose files could undo that; add --no-deploy, and run `minictl up -d` when the files are right"
+        ))),
         None if has_own_files(stack, source)? => Ok(Release::Files),
         None => Err(Failure::new(format!(
             "{name} follows no branch, so the change needs its compose files; type this in their folder, name them with -f, or add --no-deploy"
         ))),
     }
+}
+
+/// Returns whether the newest deployment is a rollback.
+fn is_rolled_back(stack: &Stack) -> bool {
+    let newest = stack.view.iter().find_map(|view| view.deployments.first());
+    newest.is_some_and(|deployment| deployment.rollback_to.is_some())
 }
 
 /// With `-p` alone, the files in the working directory may be those of any application.
