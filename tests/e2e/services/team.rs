@@ -130,9 +130,8 @@ fn a_reader_sees_no_variable_and_changes_nothing() {
         for words in 'service inspect shop/web' 'service inspect --pretty shop/web' 'service ls --format json' \
             'service ps --no-trunc --format json shop/web' 'ps -p shop --no-trunc --format json' \
             'deployments -p shop --format json' 'why shop/web --since 1h' 'logs -p shop' 'site ls' ui; do
-            reader $words >/tmp/seen-$$ 2>&1; [ -s /tmp/seen-$$ ]; code 1 grep -E 'swordfish|bank' /tmp/seen-$$
+            seen=$(reader $words 2>&1); [ -n "$seen" ]; code 1 grep -E 'swordfish|bank' <<<"$seen"
         done
-        rm /tmp/seen-$$
 
         # A command line in the place of a program must not bring its arguments into the error.
         cd "$OLDPWD"
